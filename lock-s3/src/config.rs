@@ -17,12 +17,20 @@ pub struct S3Config {
     pub(crate) region: Option<String>,
     pub(crate) endpoint: Option<Endpoint>,
     pub(crate) path_style: Option<bool>,
-    pub(crate) keys: Option<(Secret, Password)>,
+    pub(crate) keys: Option<AccessKey>,
     pub(crate) tls: Tls,
     pub(crate) uses_proxy: Option<bool>,
     pub(crate) sse: Option<String>,
     pub(crate) sse_kms_key: Option<String>,
     pub(crate) clock_skew: Duration,
+}
+
+/// The keys in the configuration itself, as opposed to those of the environment.
+#[derive(Clone, Debug)]
+pub(crate) struct AccessKey {
+    /// Empty if a provider is expected to supply it.
+    pub(crate) id: Secret,
+    pub(crate) secret: Password,
 }
 
 impl S3Config {
@@ -45,15 +53,20 @@ impl S3Config {
             region: settings.text("region").map(str::to_owned),
             endpoint: settings.parse("endpoint", "https://HOST[:PORT]")?,
             path_style: settings.flag("path_style")?,
-            keys: settings.login()?.map(|(id, secret)| (Secret::new(id), secret)),
+            keys: settings.login()?.map(|(id, secret)| AccessKey { id: Secret::new(id), secret }),
             tls: if HAS_TLS { tls_settings(&mut settings)? } else { settings.tls()? },
             uses_proxy: settings.flag("proxy")?,
             sse: settings.text("sse").map(str::to_owned),
             sse_kms_key: settings.text("sse_kms_key").map(str::to_owned),
             clock_skew: lock_record::clock_skew(&mut settings, Duration::from_secs(1))?,
         };
-        if !matches!((config.sse.as_deref(), &config.sse_kms_key), (None | Some("AES256"), None) | (Some("aws:kms"), _))
-        {
+
+        let is_valid_encryption = match config.sse.as_deref() {
+            Some("aws:kms") => true,
+            Some("AES256") | None => config.sse_kms_key.is_none(),
+            Some(_) => false,
+        };
+        if !is_valid_encryption {
             return Err(settings.invalid("expected sse=AES256, or sse=aws:kms with an optional sse_kms_key"));
         }
         settings.name_location("the path");

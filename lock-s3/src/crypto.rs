@@ -11,11 +11,12 @@ pub(crate) struct Crypto;
 
 impl CryptoProvider for Crypto {
     fn digest(&self, _: DigestAlgorithm) -> Result<Box<dyn DigestContext>> {
-        Ok(Box::new(Context(Sha256::default(), None)))
+        Ok(Box::new(Context { hasher: Sha256::default(), result: None }))
     }
 
     fn hmac(&self, _: DigestAlgorithm, secret: &[u8]) -> Result<Box<dyn HmacContext>> {
-        Ok(Box::new(Context(Hmac::new_from_slice(secret).expect("a key can have any length"), None)))
+        let hasher = Hmac::new_from_slice(secret).expect("a key can have any length");
+        Ok(Box::new(Context { hasher, result: None }))
     }
 
     fn sign(&self, _: SigningAlgorithm, _: &[u8]) -> Result<Box<dyn Signer>> {
@@ -23,25 +24,28 @@ impl CryptoProvider for Crypto {
     }
 }
 
-/// A hash function, and its result.
-struct Context<H>(H, Option<[u8; 32]>);
+struct Context<H> {
+    hasher: H,
+    /// Stored here because `finish` returns a reference.
+    result: Option<[u8; 32]>,
+}
 
 impl DigestContext for Context<Sha256> {
     fn update(&mut self, data: &[u8]) {
-        self.0.update(data);
+        self.hasher.update(data);
     }
 
     fn finish(&mut self) -> Result<&[u8]> {
-        Ok(self.1.insert(self.0.clone().finalize_fixed().into()))
+        Ok(self.result.insert(self.hasher.clone().finalize_fixed().into()))
     }
 }
 
 impl HmacContext for Context<Hmac<Sha256>> {
     fn update(&mut self, data: &[u8]) {
-        self.0.update(data);
+        self.hasher.update(data);
     }
 
     fn finish(&mut self) -> Result<&[u8]> {
-        Ok(self.1.insert(self.0.clone().finalize_fixed().into()))
+        Ok(self.result.insert(self.hasher.clone().finalize_fixed().into()))
     }
 }

@@ -31,7 +31,9 @@ impl Environment {
     }
 
     pub(crate) fn endpoint(&self, name: &str) -> Result<Option<Endpoint>> {
-        self.get(name).map(|url| url.parse::<Endpoint>().map_err(|error| error.in_context(name))).transpose()
+        let Some(url) = self.get(name) else { return Ok(None) };
+        let endpoint = url.parse::<Endpoint>().map_err(|error| error.in_context(name))?;
+        Ok(Some(endpoint))
     }
 
     /// Returns the endpoint that the variables set for a service, such as `s3`.

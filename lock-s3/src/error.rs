@@ -2,7 +2,7 @@
 use std::iter;
 
 use hyper::body::Bytes;
-use hyper::{Method, Request, Response};
+use hyper::{HeaderMap, Method, Request, Response};
 use lock_core::internal::truncate;
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::http::{Unauthenticated, retry_after};
@@ -19,6 +19,12 @@ const REJECTED_CREDENTIALS: [&str; 6] = [
 /// These come with status 400, but a retry can succeed.
 const TRANSIENT: [&str; 3] = ["IDPCommunicationError", "IncompleteBody", "RequestTimeout"];
 
+/// Like a redirect, these can name the bucket's region.
+const WRONG_REGION: [&str; 2] = ["AuthorizationHeaderMalformed", "IllegalLocationConstraintException"];
+
+/// How much of the server's own code and message an error includes.
+const MAX_DETAIL_LENGTH: usize = 500;
+
 /// The cause of an error that says how to change the request.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Correction {
@@ -29,66 +35,134 @@ pub(crate) enum Correction {
     Checksum,
 }
 
-/// Accepts a success, a missing key or a conflict. `object_store` alone would take any 404 for a missing key.
+/// Accepts a success, a missing key or a conflict. `object_store` alone would treat any 404 as a missing key.
 pub(crate) fn check(request: &Request<Bytes>, response: &Response<Bytes>) -> Result<()> {
     if response.status().is_success() {
         return Ok(());
     }
-    let method = request.method();
-    let status = response.status().as_u16();
     let body = String::from_utf8_lossy(response.body());
-    let element = |name| element(&body, name);
-    let code = element("Code").unwrap_or_default();
-    let region = response.headers().get("x-amz-bucket-region").and_then(|it| it.to_str().ok()).or(element("Region"));
-    let is_unauthenticated = status == 401 || REJECTED_CREDENTIALS.contains(&code);
-    let is_redirect = matches!(
-        (status, code),
-        (301 | 307, _) | (_, "AuthorizationHeaderMalformed" | "IllegalLocationConstraintException")
-    );
-    let region = region.filter(|_| is_redirect);
-    let (kind, summary) = match (status, code) {
-        // The server has taken a listing for the read of an object.
-        (404, "NoSuchKey") if request.uri().query().is_some() => {
-            (ErrorKind::InvalidConfig, "remove the bucket's name from the endpoint")
-        }
-        (404, "NoSuchKey") => return Ok(()),
-        (304 | 409 | 412, _) if method == Method::PUT => return Ok(()),
-        (_, "NoSuchBucket" | "InvalidBucketName") => (ErrorKind::InvalidConfig, "the bucket does not exist"),
-        _ if is_unauthenticated => (ErrorKind::Denied, "the server rejected the credentials"),
-        _ if region.is_some() && status != 307 => {
-            (ErrorKind::InvalidConfig, &*format!("wrong region; set region={}", region.unwrap_or_default()))
-        }
-        _ if status == 429 || code.contains("SlowDown") || code.contains("Throttl") => {
-            (ErrorKind::Unavailable, "the server is throttling requests")
-        }
-        (_, "TemporaryRedirect") => (ErrorKind::Unavailable, "a new bucket is redirected; check the region"),
-        (501, _) => (ErrorKind::Unsupported, "the server does not support conditional writes, or another header"),
-        _ if status >= 500 || status == 408 || TRANSIENT.contains(&code) => {
-            (ErrorKind::Unavailable, "the server is unavailable")
-        }
-        (300..=400 | 404 | 405, "") => (ErrorKind::InvalidConfig, "wrong endpoint; check its scheme, host and port"),
-        (_, "AccessDenied") if method == Method::PUT => (ErrorKind::Denied, "no permission to write"),
-        (_, "AccessDenied") if method == Method::GET => (ErrorKind::Denied, "no permission to read or to list"),
-        _ => (ErrorKind::Denied, "the server denied the request"),
+    let failure = Failure {
+        request,
+        status: response.status().as_u16(),
+        headers: response.headers(),
+        code: element(&body, "Code").unwrap_or_default(),
+        body: &body,
     };
-    let details = [Some(code), element("Message")].into_iter().flatten().filter(|text| !text.is_empty());
-    let details = String::from_iter(details.map(|text| format!(", {}", truncate(text, 500))));
-    let error = Error::new(kind, format!("{summary} (HTTP {status}{details})"));
-    let error = retry_after(response.headers()).into_iter().fold(error, Error::with_retry_after);
-    let text = body.to_ascii_lowercase();
-    let lacks_checksum =
-        method == Method::PUT && status == 400 && (text.contains("content-md5") || text.contains("checksum"));
-    Err(match region {
-        _ if is_unauthenticated => error.with_source(Unauthenticated::default()),
-        Some(region) => error.with_source(Correction::Region(region.to_owned())),
-        None if lacks_checksum => error.with_source(Correction::Checksum),
-        None => error,
-    })
+    if failure.is_missing_key() || failure.is_conflict() {
+        return Ok(());
+    }
+    Err(failure.to_error())
+}
+
+/// A response whose status is not a success.
+struct Failure<'a> {
+    request: &'a Request<Bytes>,
+    status: u16,
+    headers: &'a HeaderMap,
+    /// The S3 error code, or empty if the body has none.
+    code: &'a str,
+    body: &'a str,
+}
+
+impl Failure<'_> {
+    fn is_missing_key(&self) -> bool {
+        let is_listing = self.request.uri().query().is_some();
+        self.status == 404 && self.code == "NoSuchKey" && !is_listing
+    }
+
+    fn is_conflict(&self) -> bool {
+        self.request.method() == Method::PUT && matches!(self.status, 304 | 409 | 412)
+    }
+
+    fn is_unauthenticated(&self) -> bool {
+        self.status == 401 || REJECTED_CREDENTIALS.contains(&self.code)
+    }
+
+    fn lacks_checksum(&self) -> bool {
+        let text = self.body.to_ascii_lowercase();
+        let mentions_checksum = text.contains("content-md5") || text.contains("checksum");
+        self.request.method() == Method::PUT && self.status == 400 && mentions_checksum
+    }
+
+    /// Returns the region to which the server redirects the request, if it does.
+    fn redirect_region(&self) -> Option<&str> {
+        let is_redirect = matches!(self.status, 301 | 307) || WRONG_REGION.contains(&self.code);
+        if !is_redirect {
+            return None;
+        }
+        let in_header = self.headers.get("x-amz-bucket-region").and_then(|value| value.to_str().ok());
+        in_header.or(element(self.body, "Region"))
+    }
+
+    fn to_error(&self) -> Error {
+        let mut error = self.classify();
+        if let Some(delay) = retry_after(self.headers) {
+            error = error.with_retry_after(delay);
+        }
+        // The source shows the caller which change could make the request succeed.
+        if self.is_unauthenticated() {
+            error.with_source(Unauthenticated::default())
+        } else if let Some(region) = self.redirect_region() {
+            error.with_source(Correction::Region(region.to_owned()))
+        } else if self.lacks_checksum() {
+            error.with_source(Correction::Checksum)
+        } else {
+            error
+        }
+    }
+
+    /// Selects the kind and the message. The first rule that applies decides.
+    fn classify(&self) -> Error {
+        use ErrorKind::{Denied, InvalidConfig, Unavailable, Unsupported};
+
+        let Self { request, status, code, .. } = *self;
+        if status == 404 && code == "NoSuchKey" {
+            // The server has mistaken a listing for the read of an object.
+            self.describe(InvalidConfig, "remove the bucket's name from the endpoint")
+        } else if matches!(code, "NoSuchBucket" | "InvalidBucketName") {
+            self.describe(InvalidConfig, "the bucket does not exist")
+        } else if self.is_unauthenticated() {
+            self.describe(Denied, "the server rejected the credentials")
+        } else if status != 307
+            && let Some(region) = self.redirect_region()
+        {
+            self.describe(InvalidConfig, &format!("wrong region; set region={region}"))
+        } else if status == 429 || code.contains("SlowDown") || code.contains("Throttl") {
+            self.describe(Unavailable, "the server is throttling requests")
+        } else if code == "TemporaryRedirect" {
+            self.describe(Unavailable, "a new bucket is redirected; check the region")
+        } else if status == 501 {
+            self.describe(Unsupported, "the server does not support conditional writes, or another header")
+        } else if status >= 500 || status == 408 || TRANSIENT.contains(&code) {
+            self.describe(Unavailable, "the server is unavailable")
+        } else if code.is_empty() && matches!(status, 300..=400 | 404 | 405) {
+            self.describe(InvalidConfig, "wrong endpoint; check its scheme, host and port")
+        } else if code == "AccessDenied" && request.method() == Method::PUT {
+            self.describe(Denied, "no permission to write")
+        } else if code == "AccessDenied" && request.method() == Method::GET {
+            self.describe(Denied, "no permission to read or to list")
+        } else {
+            self.describe(Denied, "the server denied the request")
+        }
+    }
+
+    /// Adds the status, and the server's code and message, to `summary`.
+    fn describe(&self, kind: ErrorKind, summary: &str) -> Error {
+        let server_message = element(self.body, "Message").unwrap_or_default();
+        let mut details = format!("HTTP {}", self.status);
+        for text in [self.code, server_message] {
+            if !text.is_empty() {
+                details += &format!(", {}", truncate(text, MAX_DETAIL_LENGTH));
+            }
+        }
+        Error::new(kind, format!("{summary} ({details})"))
+    }
 }
 
 /// Returns the text of the first XML element with this name.
 pub(crate) fn element<'a>(body: &'a str, name: &str) -> Option<&'a str> {
-    body.split_once(&format!("<{name}>"))?.1.split('<').next()
+    let (_, after_tag) = body.split_once(&format!("<{name}>"))?;
+    after_tag.split('<').next()
 }
 
 /// Returns whether the server has accepted the credentials, and denied the request.

@@ -11,8 +11,9 @@ const MAX_ESCAPED_BYTES: usize = 180;
 const FREE_BYTES: usize = 512;
 
 pub(crate) fn path(root: &Path, key: &Key) -> Path {
-    let (mut segment, is_cut) = escape(key.name.as_str());
-    if is_cut {
+    let mut segment = escape(key.name.as_str());
+    if segment.len() > MAX_ESCAPED_BYTES {
+        segment.truncate(MAX_ESCAPED_BYTES);
         segment.push('.');
         segment.extend(Sha256::digest(key.name.as_str()).iter().map(|byte| format!("{byte:02x}")));
     }
@@ -21,14 +22,19 @@ pub(crate) fn path(root: &Path, key: &Key) -> Path {
 
 /// Returns the start of the keys of all names that start with `prefix`.
 pub(crate) fn key_prefix(root: &Path, kind: Kind, prefix: &str) -> String {
-    format!("{}/{}", directory(root, kind), escape(prefix).0)
+    let mut escaped = escape(prefix);
+    escaped.truncate(MAX_ESCAPED_BYTES);
+    format!("{}/{escaped}", directory(root, kind))
 }
 
 /// Returns whether a listing has to read the object. Consoles create an empty one for a folder.
 pub(crate) fn needs_read(root: &Path, kind: Kind, object: &ObjectMeta) -> bool {
-    object.location != directory(root, kind) && (kind != Kind::Lock || object.size != FREE_BYTES as u64)
+    let is_folder = object.location == directory(root, kind);
+    let is_free_lock = kind == Kind::Lock && object.size == FREE_BYTES as u64;
+    !is_folder && !is_free_lock
 }
 
+/// Pads a record without holders to [`FREE_BYTES`], and any other one beyond that size.
 pub(crate) fn encode(record: &Record) -> String {
     let text = record.encode();
     let size = if record.holders.is_empty() { FREE_BYTES } else { FREE_BYTES + 1 };
@@ -45,8 +51,8 @@ fn directory(root: &Path, kind: Kind) -> Path {
     root.clone().join(format!("{}s", kind.as_str()))
 }
 
-/// Also returns whether the result was cut. Servers normalize or refuse slashes and dots, and may ignore case.
-fn escape(name: &str) -> (String, bool) {
+/// Encodes a name as one segment of a key. Servers normalize or refuse slashes and dots, and may ignore case.
+fn escape(name: &str) -> String {
     let mut escaped = String::new();
     for byte in name.bytes() {
         match byte {
@@ -54,7 +60,5 @@ fn escape(name: &str) -> (String, bool) {
             _ => escaped += &format!("_{byte:02x}"),
         }
     }
-    let is_cut = escaped.len() > MAX_ESCAPED_BYTES;
-    escaped.truncate(MAX_ESCAPED_BYTES);
-    (escaped, is_cut)
+    escaped
 }

@@ -22,7 +22,11 @@ impl Location {
         if !is_label(region) {
             return Err(invalid("invalid region or AWS_REGION: expected a name such as eu-west-1"));
         }
-        Ok(Self { server: server.map_or_else(|| aws_endpoint("s3", region), Ok)?, region: region.to_owned() })
+        let server = match server {
+            Some(server) => server,
+            None => aws_endpoint("s3", region)?,
+        };
+        Ok(Self { server, region: region.to_owned() })
     }
 
     pub(crate) fn is_in_aws(&self) -> bool {
@@ -56,14 +60,19 @@ impl Location {
             };
             moved.server = self.server.to_string().replacen(host, &regional, 1).parse().ok()?;
         }
-        (moved != *self && moved.has_same_buckets(self)).then_some(moved)
+        if moved == *self || !moved.has_same_buckets(self) {
+            return None;
+        }
+        Some(moved)
     }
 
     /// Returns the URL to which a key is appended.
     pub(crate) fn bucket(&self, config: &S3Config) -> Result<Endpoint> {
         // A wildcard certificate covers only one label.
         let fits_host = config.bucket.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-        let url = if config.path_style.unwrap_or(!self.is_in_aws() || !fits_host) {
+        let supports_host_style = self.is_in_aws() && fits_host;
+        let uses_path_style = config.path_style.unwrap_or(!supports_host_style);
+        let url = if uses_path_style {
             format!("{}/{}", self.server, config.bucket)
         } else {
             self.server.to_string().replacen("//", &format!("//{}.", config.bucket), 1)

@@ -3,7 +3,7 @@ use std::path::PathBuf;
 
 use lock_core::{Result, Tls};
 use lock_net::http::{Endpoint, Pool, Route, Router};
-use lock_net::{SharedTimeouts, TlsLoader};
+use lock_net::{SharedTimeouts, TlsClient, TlsLoader};
 
 use crate::transport::Transport;
 
@@ -34,20 +34,27 @@ impl Network {
     }
 
     async fn transport_on(&self, route: Route, endpoint: &Endpoint, tls: Tls) -> Result<Transport> {
+        let client = if endpoint.has_tls { self.tls_client(&endpoint.address.host, tls).await? } else { None };
+        let pool = Pool::new(endpoint.clone(), client, self.timeouts.clone());
+        Ok(Transport::new(pool.with_route(route)))
+    }
+
+    async fn tls_client(&self, host: &str, tls: Tls) -> Result<Option<TlsClient>> {
         let loader = TlsLoader::default();
-        let host = &endpoint.address.host;
-        let client = match &self.authorities {
-            _ if !endpoint.has_tls => None,
-            Authorities::Bundle(file) if tls.ca().is_none() => loader.load(Some(&tls.with_ca(file)), host).await?,
-            Authorities::SystemAndBundle(file) if tls.ca().is_none() => {
-                match loader.load_with_system_roots(Some(&tls.clone().with_ca(file)), host).await {
-                    Ok(client) => client,
-                    // Such a client does not depend on the file.
-                    Err(_) => loader.load(Some(&tls), host).await?,
+        if tls.ca().is_some() {
+            return loader.load(Some(&tls), host).await;
+        }
+        match &self.authorities {
+            Authorities::System => loader.load(Some(&tls), host).await,
+            Authorities::Bundle(file) => loader.load(Some(&tls.with_ca(file)), host).await,
+            Authorities::SystemAndBundle(file) => {
+                let with_bundle = tls.clone().with_ca(file);
+                match loader.load_with_system_roots(Some(&with_bundle), host).await {
+                    Ok(client) => Ok(client),
+                    // The client would work without the profile, so an invalid bundle must not stop it.
+                    Err(_) => loader.load(Some(&tls), host).await,
                 }
             }
-            _ => loader.load(Some(&tls), host).await?,
-        };
-        Ok(Transport::new(Pool::new(endpoint.clone(), client, self.timeouts.clone()).with_route(route)))
+        }
     }
 }

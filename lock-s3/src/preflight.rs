@@ -18,6 +18,10 @@ use crate::transport::{Exchange, Trace};
 /// The resolution of the `Date` header.
 pub(crate) const CLOCK_STEP: Duration = Duration::from_secs(1);
 
+/// The numbers of rounds for a probe. The first round creates the object, and the second replaces it.
+const CREATE_ONLY: u8 = 1;
+const CREATE_AND_REPLACE: u8 = 2;
+
 const RACE_BATCHES: usize = 16;
 const CONCURRENT_RACES: usize = 4;
 
@@ -26,14 +30,18 @@ const CONCURRENT_RACES: usize = 4;
 pub(crate) async fn check(session: Arc<Session>, config: &S3Config) -> Result<Vec<Finding>> {
     let mut findings = Vec::from_iter(verification_warning(Some(&config.tls)));
     let trace = Trace::default();
-    // First, because some servers create a missing bucket for a write.
-    match Arc::clone(&session).list(Probe::new(config.prefix.clone()).path.as_ref(), None, &trace).await {
+
+    // The listing comes first, because some servers create a missing bucket for a write.
+    let unused_path = Probe::new(config.prefix.clone()).path;
+    match Arc::clone(&session).list(unused_path.as_ref(), None, &trace).await {
+        Ok(_) => {}
         Err(error) if session.is_amazon() && lacks_permission(&error) => {
             let consequence = "a lock that was never used cannot be acquired";
             findings.push(Finding::warning("permissions", error.to_string(), consequence, "allow s3:ListBucket"));
         }
-        listed => drop(listed?),
+        Err(error) => return Err(error),
     }
+
     let found = format!("the bucket is {}{}", session.pool.endpoint(), session.pool.describe_route());
     findings.insert(0, Finding::good("connection", found));
     if !session.is_amazon() {
@@ -44,23 +52,22 @@ pub(crate) async fn check(session: Arc<Session>, config: &S3Config) -> Result<Ve
 
 /// Runs the probe, and reports what its responses reveal.
 pub(crate) async fn check_conditions(session: &Arc<Session>, config: &S3Config, trace: Trace) -> Result<Vec<Finding>> {
-    let deletion_error = match probe(session, config, 2, &trace).await {
-        // That is also the result if a proxy has resent the one successful write. It is no risk to mutual exclusion.
-        Err(error) if error.to_string().contains(Probe::REJECTS_ALL) => probe(session, config, 2, &trace).await?,
-        result => result?,
-    };
+    let mut result = probe(session, config, CREATE_AND_REPLACE, &trace).await;
+    if result.as_ref().is_err_and(|error| error.to_string().contains(Probe::REJECTS_ALL)) {
+        // A proxy that resends the one successful write causes this too, which is no risk to mutual exclusion.
+        result = probe(session, config, CREATE_AND_REPLACE, &trace).await;
+    }
+    let passed = result?;
+
     let mut findings = vec![Finding::good("conditions", "the conditional writes of one probe object were atomic")];
-    findings.extend(deletion_error.map(|error| {
+    if let Some(error) = passed.deletion_error {
         let found = format!("cannot delete the probe object: {error}");
-        Finding::warning(
-            "permissions",
-            found,
-            "each client leaves one",
-            "allow s3:DeleteObject on PREFIX/.fence-probe-*",
-        )
-    }));
-    let exchanges = lock(&trace.0);
-    findings.extend(bucket_settings(&exchanges).chain(clocks(&exchanges, config.clock_skew)));
+        let remedy = "allow s3:DeleteObject on PREFIX/.fence-probe-*";
+        findings.push(Finding::warning("permissions", found, "each client leaves one", remedy));
+    }
+    let exchanges = lock(&trace.exchanges);
+    findings.extend(bucket_settings(&exchanges));
+    findings.extend(clocks(&exchanges, config.clock_skew));
     Ok(findings)
 }
 
@@ -68,70 +75,100 @@ pub(crate) async fn check_conditions(session: &Arc<Session>, config: &S3Config, 
 pub(crate) async fn race_creations(session: Arc<Session>, config: &S3Config) -> Result<()> {
     let trace = Trace::default();
     for _ in 0..RACE_BATCHES {
-        let results = join_all((0..CONCURRENT_RACES).map(|_| probe(&session, config, 1, &trace))).await;
-        // It stops early if objects would be left behind.
-        if Result::<Vec<_>>::from_iter(results)?.iter().any(Option::is_some) {
+        let results = join_all((0..CONCURRENT_RACES).map(|_| probe(&session, config, CREATE_ONLY, &trace))).await;
+        let probes = results.into_iter().collect::<Result<Vec<_>>>()?;
+        // Further batches would leave more objects behind.
+        if probes.iter().any(|probe| probe.deletion_error.is_some()) {
             break;
         }
     }
     Ok(())
 }
 
-/// Fails if the server does not pass. Otherwise returns why the object could not be deleted, if so.
-async fn probe(session: &Arc<Session>, config: &S3Config, rounds: u8, trace: &Trace) -> Result<Option<Error>> {
+struct PassedProbe {
+    /// Why the probe's object could not be deleted.
+    deletion_error: Option<Error>,
+}
+
+/// Runs a probe, and deletes its object whether or not the server passes.
+async fn probe(session: &Arc<Session>, config: &S3Config, rounds: u8, trace: &Trace) -> Result<PassedProbe> {
     let mut probe = Probe::new(config.prefix.clone());
     probe.rounds = rounds;
     probe.overlap_bytes = 512;
     probe.overlap_extensions = trace.extensions();
     probe.overlap_extensions.insert(Overlap::default());
-    let refuse = |fault| {
-        Error::new(ErrorKind::Unsupported, format!("the object store {fault}, so it cannot provide mutual exclusion"))
-    };
-    let verdict = async {
-        let written = probe.run(&session.client).await.map_err(from_store)?.map_err(refuse)?;
-        let read = Arc::clone(session).get(&probe.path, trace).await?.map(|(tag, _)| tag);
-        let is_same = written.zip(read).is_some_and(|(one, other)| one.trim_matches('"') == other.trim_matches('"'));
-        if is_same { Ok(()) } else { Err(refuse("or a proxy does not return the ETag of the last write")) }
-    };
-    let verdict = verdict.await;
+
+    let verdict = check_writes(session, &probe, trace).await;
     let deleted = session.client.delete(&probe.path).await;
-    verdict.map(|()| deleted.err().map(from_store))
+    verdict?;
+    Ok(PassedProbe { deletion_error: deleted.err().map(from_store) })
 }
 
-fn bucket_settings(exchanges: &[Exchange]) -> impl Iterator<Item = Finding> {
-    let versioning = Finding::note(
-        "versioning",
-        "the bucket is versioned",
-        "each extension adds a version, so a lifecycle rule should expire noncurrent ones",
-    );
-    let lifecycle = Finding::warning(
-        "lifecycle",
-        "a lifecycle rule expires current objects under the prefix",
-        "it can delete a held lock, or the record of a periodic job",
-        "exclude the prefix from that rule",
-    );
-    let replication = Finding::warning(
-        "replication",
-        "objects under the prefix are replicated",
-        "the clients of another copy can acquire the same lock",
-        "exclude the prefix from replication",
-    );
-    let is_set =
+/// Checks that the conditional writes are atomic, and that a read then returns the last one.
+async fn check_writes(session: &Arc<Session>, probe: &Probe, trace: &Trace) -> Result<()> {
+    let verdict = probe.run(&session.client).await.map_err(from_store)?;
+    let written_tag = verdict.map_err(unsafe_store)?;
+    let object = Arc::clone(session).get(&probe.path, trace).await?;
+    match (written_tag, object) {
+        (Some(tag), Some(object)) if tag.trim_matches('"') == object.e_tag.trim_matches('"') => Ok(()),
+        _ => Err(unsafe_store("or a proxy does not return the ETag of the last write")),
+    }
+}
+
+fn unsafe_store(fault: &str) -> Error {
+    Error::new(ErrorKind::Unsupported, format!("the object store {fault}, so it cannot provide mutual exclusion"))
+}
+
+fn bucket_settings(exchanges: &[Exchange]) -> Vec<Finding> {
+    let has_header =
         |name| exchanges.iter().any(|exchange| exchange.headers.get(name).is_some_and(|value| value != "null"));
-    [("x-amz-version-id", versioning), ("x-amz-expiration", lifecycle), ("x-amz-replication-status", replication)]
-        .into_iter()
-        .filter_map(move |(header, finding)| is_set(header).then_some(finding))
+    let mut findings = Vec::new();
+    if has_header("x-amz-version-id") {
+        findings.push(Finding::note(
+            "versioning",
+            "the bucket is versioned",
+            "each extension adds a version, so a lifecycle rule should expire noncurrent ones",
+        ));
+    }
+    if has_header("x-amz-expiration") {
+        findings.push(Finding::warning(
+            "lifecycle",
+            "a lifecycle rule expires current objects under the prefix",
+            "it can delete a held lock, or the record of a periodic job",
+            "exclude the prefix from that rule",
+        ));
+    }
+    if has_header("x-amz-replication-status") {
+        findings.push(Finding::warning(
+            "replication",
+            "objects under the prefix are replicated",
+            "the clients of another copy can acquire the same lock",
+            "exclude the prefix from replication",
+        ));
+    }
+    findings
 }
 
 /// Warns if the time between two successful responses cannot explain the difference between their `Date` headers. No
 /// deadline depends on the `Date` of an error.
 fn clocks(exchanges: &[Exchange], clock_skew: Duration) -> Option<Finding> {
-    let lead = |one: &Exchange, other: &Exchange| {
-        Some(one.time()?.since(other.time()? + CLOCK_STEP + one.received.duration_since(other.sent)))
-    };
     let successes = || exchanges.iter().filter(|exchange| exchange.is_success);
-    let skew = successes().flat_map(|one| successes().filter_map(move |other| lead(one, other))).max()?;
+    let mut skew = Duration::ZERO;
+    for one in successes() {
+        for other in successes() {
+            skew = skew.max(clock_lead(one, other).unwrap_or_default());
+        }
+    }
+    if skew <= clock_skew {
+        return None;
+    }
     let found = format!("the servers' clocks differ by at least {skew:.1?}");
-    (skew > clock_skew)
-        .then(|| Finding::warning("clocks", found, "a lock can expire early", "synchronize them, or raise clock_skew"))
+    Some(Finding::warning("clocks", found, "a lock can expire early", "synchronize them, or raise clock_skew"))
+}
+
+/// Returns a lower bound on how far the server's clock in `one` is ahead of that in `other`.
+fn clock_lead(one: &Exchange, other: &Exchange) -> Option<Duration> {
+    let longest_gap = one.received.duration_since(other.sent);
+    let latest_without_skew = other.time()? + CLOCK_STEP + longest_gap;
+    Some(one.time()?.since(latest_without_skew))
 }

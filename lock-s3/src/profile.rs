@@ -1,42 +1,33 @@
 //! Reads the profiles in `~/.aws/config` and `~/.aws/credentials`.
-//!
-//! The syntax is that of Python's `configparser`, which the AWS CLI uses. The parsers of the SDKs reject indented keys,
-//! and cut a `credential_process` at " ;".
-use std::collections::HashMap;
-use std::io;
-use std::path::Path;
-
 use lock_core::Result;
-use lock_core::internal::{excerpt, read_large_text, show_path};
+use lock_core::internal::excerpt;
 use lock_net::http::Endpoint;
 
 use crate::environment::Environment;
 use crate::error::invalid;
+use crate::ini::{self, NamedSection, Section};
 
 pub(crate) const KEY_ID: &str = "aws_access_key_id";
 pub(crate) const SECRET_KEY: &str = "aws_secret_access_key";
 
-/// The values of one section, by their names in lower case.
-pub(crate) type Section = HashMap<String, String>;
-
-/// It has no `Debug`, since the files contain secrets.
+/// The files that all AWS tools share. This type has no `Debug`, since they contain secrets.
 pub(crate) struct SharedFiles {
-    config: Vec<(String, Section)>,
-    credentials: Vec<(String, Section)>,
+    config: Vec<NamedSection>,
+    credentials: Vec<NamedSection>,
     /// The keys in `~/.boto`, which the AWS CLI uses if the profile has none.
     pub(crate) boto: Option<Section>,
 }
 
 impl SharedFiles {
     pub(crate) fn read(environment: &Environment) -> Result<Self> {
-        let read = |path: &str| read(&environment.expand_home(path));
-        // Other programs use that file too.
+        let read = |path: &str| ini::read(&environment.expand_home(path));
+        // Other programs use `~/.boto` too, so an invalid one is ignored.
         let mut boto = read("~/.boto").unwrap_or_default();
-        boto.retain(|(header, section)| header == "Credentials" && section.contains_key(KEY_ID));
+        boto.retain(|section| section.header == "Credentials" && section.values.contains_key(KEY_ID));
         Ok(Self {
             config: read(environment.get("AWS_CONFIG_FILE").unwrap_or("~/.aws/config"))?,
             credentials: read(environment.get("AWS_SHARED_CREDENTIALS_FILE").unwrap_or("~/.aws/credentials"))?,
-            boto: boto.pop().map(|(_, section)| section),
+            boto: boto.pop().map(|section| section.values),
         })
     }
 
@@ -61,11 +52,12 @@ impl SharedFiles {
         let is_default = |header: &str| kind == "profile" && name == "default" && header == "default";
         let is_match =
             |header: &str| is_default(header) || shlex::split(header).is_some_and(|words| words == [kind, name]);
-        self.config.iter().rfind(|(header, _)| is_match(header)).map(|(_, section)| section)
+        self.config.iter().rfind(|section| is_match(&section.header)).map(|section| &section.values)
     }
 
     fn sections_of(&self, name: &str) -> Profile<'_> {
-        let credentials = self.credentials.iter().rfind(|(header, _)| header == name).map(|(_, section)| section);
+        let credentials =
+            self.credentials.iter().rfind(|section| section.header == name).map(|section| &section.values);
         Profile { name: name.to_owned(), config: self.section("profile", name), credentials, files: self }
     }
 }
@@ -80,9 +72,11 @@ pub(crate) struct Profile<'a> {
 }
 
 impl<'a> Profile<'a> {
+    /// Returns a value unless it is empty. The credentials file overrides the config file.
     pub(crate) fn get(&self, key: &str) -> Option<&'a str> {
-        let value = self.credentials.into_iter().chain(self.config).find_map(|section| section.get(key))?;
-        (!value.is_empty()).then_some(value)
+        let mut sections = [self.credentials, self.config].into_iter().flatten();
+        let value = sections.find_map(|section| section.get(key))?;
+        if value.is_empty() { None } else { Some(value) }
     }
 
     /// Returns only the part in the file that sets `key`.
@@ -97,70 +91,22 @@ impl<'a> Profile<'a> {
         format!("the profile \"{}\"", excerpt(&self.name))
     }
 
-    /// Returns the endpoint that it sets for a service, such as `s3`.
+    /// Returns the endpoint that the profile sets for a service, such as `s3`.
     pub(crate) fn endpoint(&self, service: &str, environment: &Environment) -> Result<Option<Endpoint>> {
         let ignore =
             environment.get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS").or(self.get("ignore_configured_endpoint_urls"));
         if ignore.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
             return Ok(None);
         }
-        let services = self.get("services").and_then(|name| self.files.section("services", name));
-        let specific = services.and_then(|services| nested(services.get(service)?, "endpoint_url"));
-        let parse = |url: &str| url.parse::<Endpoint>().map_err(|error| error.in_context(self.describe()));
-        specific.or(self.get("endpoint_url")).map(parse).transpose()
+        let Some(url) = self.service_url(service).or(self.get("endpoint_url")) else { return Ok(None) };
+        let endpoint = url.parse::<Endpoint>().map_err(|error| error.in_context(self.describe()))?;
+        Ok(Some(endpoint))
     }
-}
 
-/// Returns a setting within the value of another one.
-fn nested<'a>(value: &'a str, key: &str) -> Option<&'a str> {
-    let mut settings = value.lines().filter_map(|line| line.split_once('='));
-    settings.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())
-}
-
-/// As in the AWS CLI, a file that this user cannot open is empty.
-fn read(path: &Path) -> Result<Vec<(String, Section)>> {
-    use io::ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
-
-    let text = match read_large_text(path) {
-        Err(error) if matches!(error.kind(), IsADirectory | NotADirectory | NotFound | PermissionDenied) => {
-            String::new()
-        }
-        result => result.map_err(|error| invalid(format!("cannot read {}: {error}", show_path(path))))?,
-    };
-    parse(&text)
-        .map_err(|line| invalid(format!("invalid line {line} in {}: expected [NAME] or KEY = VALUE", show_path(path))))
-}
-
-/// Fails with the number of an invalid line.
-fn parse(text: &str) -> Result<Vec<(String, Section)>, usize> {
-    let mut sections: Vec<(String, Section)> = Vec::new();
-    // A line that is indented further continues the value of this key.
-    let mut last_key: Option<(String, usize)> = None;
-    for (line, number) in text.lines().zip(1usize..) {
-        let indentation = line.len() - line.trim_start().len();
-        let line = line.trim();
-        if line.is_empty() || line.starts_with(['#', ';']) {
-            continue;
-        }
-        let continued = last_key.as_ref().filter(|(_, level)| indentation > *level);
-        if let (Some((key, _)), Some((_, section))) = (continued, sections.last_mut()) {
-            section.entry(key.clone()).or_default().extend(["\n", line]);
-        } else if let Some((header, _)) = line.strip_prefix('[').and_then(|rest| rest.rsplit_once(']')) {
-            sections.push((header.to_owned(), Section::new()));
-            last_key = None;
-        } else {
-            let (key, value) = line.split_once(['=', ':']).ok_or(number)?;
-            let key = key.trim().to_lowercase();
-            let (_, section) = sections.last_mut().ok_or(number)?;
-            section.insert(key.clone(), value.trim().to_owned());
-            last_key = Some((key, indentation));
-        }
+    /// Returns the service's `endpoint_url` in the profile's `[services NAME]` section.
+    fn service_url(&self, service: &str) -> Option<&'a str> {
+        let name = self.get("services")?;
+        let services = self.files.section("services", name)?;
+        ini::nested(services.get(service)?, "endpoint_url")
     }
-    if let Some(index) = sections.iter().position(|(header, _)| header == "DEFAULT") {
-        let (_, inherited) = sections.remove(index);
-        for (_, section) in &mut sections {
-            *section = inherited.clone().into_iter().chain(section.drain()).collect();
-        }
-    }
-    Ok(sections)
 }

@@ -71,7 +71,7 @@ struct Bucket {
     environment: Environment,
     config: S3Config,
     network: Network,
-    /// With the corrections so far.
+    /// The options for a new session, including the server's corrections so far.
     options: Mutex<SessionOptions>,
 }
 
@@ -95,8 +95,8 @@ impl Identity {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
-            let correction = error.source().and_then(|cause| cause.downcast_ref::<Correction>());
-            let Some(options) = correction.and_then(|it| session.options.corrected(it)) else { return Err(error) };
+            let Some(correction) = correction_in(&error) else { return Err(error) };
+            let Some(options) = session.options.corrected(correction) else { return Err(error) };
             session =
                 Session::new(&self.bucket.config, &self.bucket.network, options.clone(), &self.keys.credential).await?;
             *lock(&self.bucket.options) = options;
@@ -104,6 +104,10 @@ impl Identity {
         }
         request(session).await
     }
+}
+
+fn correction_in(error: &Error) -> Option<&Correction> {
+    error.source()?.downcast_ref()
 }
 
 struct Source {
@@ -151,6 +155,7 @@ impl Load for Source {
             programs,
         };
         let keys = target.keys.fetch(&services, &self.sso).await.map_err(|error| explain(error, target))?;
+
         let options = lock(&bucket.options).clone();
         let session = Session::new(&self.config, &bucket.network, options, &keys.credential).await?;
         self.bucket = Some(Arc::clone(&bucket));

@@ -29,7 +29,7 @@ impl SessionOptions {
         Self { sends_checksum: location.is_amazon(), location }
     }
 
-    /// Returns `None` if that would change nothing, or lead to another bucket.
+    /// Returns `None` if the correction would change nothing, or lead to another bucket.
     pub(crate) fn corrected(&self, correction: &Correction) -> Option<Self> {
         match correction {
             Correction::Region(region) => Some(Self { location: self.location.in_region(region)?, ..*self }),
@@ -37,6 +37,11 @@ impl SessionOptions {
             Correction::Checksum => Some(Self { sends_checksum: true, ..self.clone() }),
         }
     }
+}
+
+pub(crate) struct Object {
+    pub(crate) e_tag: String,
+    pub(crate) content: Bytes,
 }
 
 pub(crate) struct Session {
@@ -56,8 +61,11 @@ impl Session {
         let bucket = options.location.bucket(config)?;
         let mut transport = network.transport(&bucket, config.tls.clone()).await?;
         transport.secret = keys.token.clone().map(Secret::new);
-        (_, transport.hint) = Password::Given(Secret::new(&keys.secret_key)).read_with_hint()?;
+        // A secret key gets the same hints as a password, such as the one about trailing whitespace.
+        let (_, hint) = Password::Given(Secret::new(&keys.secret_key)).read_with_hint()?;
+        transport.hint = hint;
         let pool = Arc::clone(&transport.pool);
+
         let keys = AwsCredential {
             key_id: keys.key_id.clone(),
             secret_key: keys.secret_key.clone(),
@@ -68,17 +76,19 @@ impl Session {
             .with_credentials(Arc::new(StaticCredentialProvider::new(keys)))
             .with_region(&options.location.region)
             .with_bucket_name(&config.bucket)
-            // In this mode it uses the endpoint unchanged.
+            // In this mode `object_store` uses the endpoint unchanged.
             .with_virtual_hosted_style_request(true)
             .with_endpoint(bucket.to_string())
             .with_disable_bulk_delete(true);
         if options.sends_checksum {
             builder = builder.with_checksum_algorithm(Checksum::SHA256);
         }
-        for (name, value) in [("aws_server_side_encryption", &config.sse), ("aws_sse_kms_key_id", &config.sse_kms_key)]
-        {
-            let name = name.parse().expect("object_store has this setting");
-            builder = value.iter().fold(builder, |builder, value| builder.with_config(name, value));
+        let setting = |name: &str| name.parse().expect("object_store has this setting");
+        if let Some(encryption) = &config.sse {
+            builder = builder.with_config(setting("aws_server_side_encryption"), encryption);
+        }
+        if let Some(key) = &config.sse_kms_key {
+            builder = builder.with_config(setting("aws_sse_kms_key_id"), key);
         }
         let client = builder.build().map_err(|_| invalid("invalid sse_kms_key"))?;
         Ok(Arc::new(Self { client, pool, options }))
@@ -88,15 +98,16 @@ impl Session {
         self.options.location.is_amazon()
     }
 
-    /// Returns the ETag and the content, if the object exists.
-    pub(crate) async fn get(self: Arc<Self>, path: &Path, trace: &Trace) -> Result<Option<(String, Bytes)>> {
+    /// Returns the object, if it exists.
+    pub(crate) async fn get(self: Arc<Self>, path: &Path, trace: &Trace) -> Result<Option<Object>> {
         let options = GetOptions { extensions: trace.extensions(), ..GetOptions::default() };
         let mut object = match self.client.get_opts(path, options).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             result => result.map_err(from_store)?,
         };
-        let tag = object.meta.e_tag.take().ok_or_else(|| malformed("ETag"))?;
-        Ok(Some((tag, object.bytes().await.map_err(from_store)?)))
+        let e_tag = object.meta.e_tag.take().ok_or_else(|| malformed("ETag"))?;
+        let content = object.bytes().await.map_err(from_store)?;
+        Ok(Some(Object { e_tag, content }))
     }
 
     /// Returns the new ETag, or `None` after a conflict.
@@ -111,8 +122,9 @@ impl Session {
             if tag.is_some() { PutMode::Update(UpdateVersion { e_tag: tag, version: None }) } else { PutMode::Create };
         let options = PutOptions { mode, extensions: trace.extensions(), ..PutOptions::default() };
         match self.client.put_opts(path, content.into(), options).await {
+            Ok(written) => Ok(Some(written.e_tag.ok_or_else(|| malformed("ETag"))?)),
             Err(error) if is_conflict(&error) => Ok(None),
-            result => result.map_err(from_store)?.e_tag.ok_or_else(|| malformed("ETag")).map(Some),
+            Err(error) => Err(from_store(error)),
         }
     }
 

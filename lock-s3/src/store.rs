@@ -11,8 +11,8 @@ use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snap
 use object_store::path::Path;
 
 use crate::config::S3Config;
-use crate::session::Session;
 use crate::refresh::Sessions;
+use crate::session::Session;
 use crate::transport::Trace;
 use crate::{layout, preflight};
 
@@ -47,26 +47,31 @@ impl BucketStore {
     async fn call<T, F: Future<Output = Result<T>>>(&self, request: impl Fn(Arc<Session>) -> F) -> Result<T> {
         let result = self.sessions.call(request).await.inspect_err(|error| self.log.failed(error));
         let was_connected = self.is_connected.swap(result.is_ok(), Ordering::Relaxed);
-        if !was_connected && result.is_ok() {
-            self.sessions.loaded().inspect(|session| self.log.connected(&session.pool.endpoint().address));
+        if !was_connected
+            && result.is_ok()
+            && let Some(session) = self.sessions.loaded()
+        {
+            self.log.connected(&session.pool.endpoint().address);
         }
         result
     }
 
     /// Checks the server, unless that is in progress or has a verdict. A cancelled call does not stop the check.
     fn check_once(&self) -> Check {
-        let mut check = lock(&self.check);
-        // A server that has failed a race could pass the next one by chance.
-        check.take_if(|check| matches!(check.peek(), Some(Err(error)) if error.kind() != ErrorKind::Unsupported));
-        let start = || {
-            let sessions = Arc::clone(&self.sessions);
-            let config = self.config.clone();
-            let check = async move { sessions.call(|session| preflight::check(session, &config)).await };
-            let check = CallScope::current().run(check).boxed().shared();
-            tokio::spawn(check.clone());
-            check
-        };
-        check.get_or_insert_with(start).clone()
+        let mut current = lock(&self.check);
+        if let Some(check) = &*current
+            && !should_repeat(check)
+        {
+            return check.clone();
+        }
+
+        let sessions = Arc::clone(&self.sessions);
+        let config = self.config.clone();
+        let run_check = async move { sessions.call(|session| preflight::check(session, &config)).await };
+        let check = CallScope::current().run(run_check).boxed().shared();
+        tokio::spawn(check.clone());
+        *current = Some(check.clone());
+        check
     }
 
     fn is_checked(&self) -> bool {
@@ -77,9 +82,15 @@ impl BucketStore {
         let trace = Trace::default();
         let object = self.call(|session| session.get(&path, &trace)).await?;
         let decode = |content: &[u8]| layout::decode(&self.config.prefix, kind, &path, content);
-        let stored = object.map(|(version, content)| Stored::new(version, decode(&content)));
+        let stored = object.map(|object| Stored::new(object.e_tag, decode(&object.content)));
         Ok(Snapshot::new(trace.time()?, stored))
     }
+}
+
+/// Returns whether a check has failed without a verdict. `Unsupported` is final, since a server that has failed a race
+/// could pass the next one by chance.
+fn should_repeat(check: &Check) -> bool {
+    matches!(check.peek(), Some(Err(error)) if error.kind() != ErrorKind::Unsupported)
 }
 
 #[async_trait]
@@ -155,12 +166,16 @@ impl Store for BucketStore {
             }
         }
         let result = self.call(|session| preflight::race_creations(session, &self.config)).await;
-        findings.extend(result.err().map(|error| Finding::refused("creations", error, "")));
+        if let Err(error) = result {
+            findings.push(Finding::refused("creations", error, ""));
+        }
         findings
     }
 
     fn close(&self) {
-        self.sessions.loaded().inspect(|session| session.pool.close_idle());
+        if let Some(session) = self.sessions.loaded() {
+            session.pool.close_idle();
+        }
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {

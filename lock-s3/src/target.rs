@@ -1,7 +1,7 @@
 //! Completes the URL from the AWS variables and the selected profile. Nothing here reads a file or opens a connection.
 //!
-//! Clients that do not read profiles must exclude those that do. So if the URL and the variables are enough to reach a
-//! bucket, a profile never leads to another one.
+//! Mutual exclusion must hold between clients that read profiles and clients that do not. So if the URL and the
+//! variables are enough to reach a bucket, a profile never leads to another one.
 use std::time::Duration;
 
 use lock_core::{Clock, Finding, Result};
@@ -31,16 +31,22 @@ impl Target {
     pub(crate) fn resolve(config: &S3Config, environment: &Environment, files: Result<SharedFiles>) -> Result<Self> {
         let resolver = Resolver::new(config, environment)?;
         let plain = resolver.without_profile()?;
-        let profile = files.as_ref().map_err(Clone::clone).and_then(|files| files.selected(environment));
+        let profile = match &files {
+            Ok(files) => files.selected(environment),
+            Err(error) => Err(error.clone()),
+        };
         let target = match profile {
             Ok(profile) => resolver.with_profile(plain, &profile)?,
             // These keys need no profile.
             Err(_) if plain.keys.is_explicit() || environment.get("AWS_WEB_IDENTITY_TOKEN_FILE").is_some() => plain,
             Err(error) => return Err(error),
         };
-        if !target.location.server.has_tls && (config.tls.ca().is_some() || config.tls.identity().is_some()) {
+
+        let has_tls_files = config.tls.ca().is_some() || config.tls.identity().is_some();
+        if has_tls_files && !target.location.server.has_tls {
             return Err(invalid("TLS options require an endpoint with https://"));
         }
+        // Reports an unusable endpoint before any keys are fetched.
         target.location.bucket(config)?;
         Ok(target)
     }
@@ -76,8 +82,8 @@ impl<'a> Resolver<'a> {
 
     fn without_profile(&self) -> Result<Target> {
         let location = Location::new(self.server.clone(), self.region)?;
-        let keys = if let Some((id, secret)) = &self.config.keys {
-            KeySource::Url(id.clone(), secret.clone())
+        let keys = if let Some(key) = &self.config.keys {
+            KeySource::Url(key.clone())
         } else if let Some(keys) = KeySource::in_variables(self.environment)? {
             keys
         } else if let Some(issuer) = Issuer::web_identity(self.environment)? {
@@ -88,17 +94,22 @@ impl<'a> Resolver<'a> {
         } else {
             self.platform(&location)?
         };
-        let bundle = self.environment.get("AWS_CA_BUNDLE");
-        let authorities = bundle.map_or(Authorities::System, |file| Authorities::Bundle(file.into()));
+        let authorities = match self.environment.get("AWS_CA_BUNDLE") {
+            Some(file) => Authorities::Bundle(file.into()),
+            None => Authorities::System,
+        };
         Ok(Target { location, keys, authorities, ignored_profile: None })
     }
 
+    /// Applies the profile to the target that the URL and the variables alone select.
     fn with_profile(&self, mut target: Target, profile: &Profile<'_>) -> Result<Target> {
         let has_other_keys = !matches!(target.keys, KeySource::Missing);
         if has_other_keys && !self.is_for_same_buckets(profile, &target) {
             target.ignored_profile = Some(ignored(profile, &target));
             return Ok(target);
         }
+
+        // `AWS_CA_BUNDLE` overrides the profile's bundle.
         let bundle = match target.authorities {
             Authorities::System => profile.get("ca_bundle").map(|path| self.environment.expand_home(path)),
             _ => None,
@@ -109,11 +120,15 @@ impl<'a> Resolver<'a> {
             if self.server.is_none() {
                 target.location = Location::new(None, self.region.or(profile.get("region")))?;
             }
-            target.authorities = bundle.map_or(target.authorities, Authorities::SystemAndBundle);
+            if let Some(file) = bundle {
+                target.authorities = Authorities::SystemAndBundle(file);
+            }
         } else {
             target.location = self.location_with(profile)?;
             target.keys = if supplies_keys { KeySource::Profile } else { self.platform(&target.location)? };
-            target.authorities = bundle.map_or(target.authorities, Authorities::Bundle);
+            if let Some(file) = bundle {
+                target.authorities = Authorities::Bundle(file);
+            }
         }
         Ok(target)
     }
@@ -129,16 +144,21 @@ impl<'a> Resolver<'a> {
 
     fn is_for_same_buckets(&self, profile: &Profile<'_>, target: &Target) -> bool {
         let supplies_keys = target.keys.yields_to(profile);
-        let region = profile.get("region");
-        // The profile's keys are only of use on its own server, whichever one the URL names.
-        let location = match profile.endpoint("s3", self.environment) {
-            Ok(Some(server)) if supplies_keys => Location::new(Some(server), None),
-            Ok(None) if supplies_keys && region.is_some() && target.location.is_amazon() => Location::new(None, region),
-            _ => self.location_with(profile),
-        };
+        let location = if supplies_keys { self.location_of_keys(profile, target) } else { self.location_with(profile) };
         location.is_ok_and(|location| location.has_same_buckets(&target.location))
     }
 
+    /// Returns where the profile's keys are valid: on its own server, whichever one the URL names.
+    fn location_of_keys(&self, profile: &Profile<'_>, target: &Target) -> Result<Location> {
+        let region = profile.get("region");
+        match profile.endpoint("s3", self.environment) {
+            Ok(Some(server)) => Location::new(Some(server), None),
+            Ok(None) if region.is_some() && target.location.is_amazon() => Location::new(None, region),
+            _ => self.location_with(profile),
+        }
+    }
+
+    /// Selects the role of the container, or else that of the instance.
     fn platform(&self, location: &Location) -> Result<KeySource> {
         let issuer = match Issuer::container(self.environment)? {
             Some(container) => Some(container),

@@ -30,13 +30,16 @@ pub(crate) struct Exchange {
 
 impl Exchange {
     pub(crate) fn time(&self) -> Option<ServerTime> {
-        httpdate::parse_http_date(self.headers.get(DATE)?.to_str().ok()?).ok().map(ServerTime::from)
+        let date = self.headers.get(DATE)?.to_str().ok()?;
+        httpdate::parse_http_date(date).ok().map(ServerTime::from)
     }
 }
 
 /// A request extension that collects the headers of responses, including those for a missing key.
 #[derive(Clone, Default)]
-pub(crate) struct Trace(pub(crate) Arc<Mutex<Vec<Exchange>>>);
+pub(crate) struct Trace {
+    pub(crate) exchanges: Arc<Mutex<Vec<Exchange>>>,
+}
 
 impl Trace {
     pub(crate) fn extensions(&self) -> Extensions {
@@ -47,7 +50,7 @@ impl Trace {
 
     /// Returns the time of the first response.
     pub(crate) fn time(&self) -> Result<ServerTime> {
-        lock(&self.0).first().and_then(Exchange::time).ok_or_else(|| malformed("Date header"))
+        lock(&self.exchanges).first().and_then(Exchange::time).ok_or_else(|| malformed("Date header"))
     }
 }
 
@@ -75,21 +78,27 @@ impl Transport {
     /// Returns a success, a missing key or a conflict.
     pub(crate) async fn send(&self, request: HttpRequest) -> Result<Response<Bytes>> {
         let (mut head, body) = request.into_parts();
-        head.headers.extend(self.authorization.clone().map(|token| (AUTHORIZATION, token)));
+        if let Some(token) = &self.authorization {
+            head.headers.append(AUTHORIZATION, token.clone());
+        }
         let body = body.collect().await.expect("the body is in memory");
         let request = Request::from_parts(head, body.to_bytes());
+
         let address = &self.pool.endpoint().address;
         let sent = Instant::now();
         let mut response = self.pool.send(&request).await.map_err(|error| error.in_context(address))?;
         report_progress();
-        if let Some(secret) =
-            self.secret.as_ref().filter(|it| !response.status().is_success() && !it.expose().is_empty())
+
+        if !response.status().is_success()
+            && let Some(secret) = &self.secret
+            && !secret.expose().is_empty()
         {
             response = response.map(|body| String::from_utf8_lossy(&body).replace(secret.expose(), MASK).into());
         }
         let server = || format!("{address}{}", self.pool.describe_route());
         check(&request, &response).map_err(|error| error.with_rejection_hint(self.hint).in_context(server()))?;
-        if let Some(Trace(exchanges)) = request.extensions().get() {
+
+        if let Some(Trace { exchanges }) = request.extensions().get() {
             lock(exchanges).push(Exchange {
                 sent,
                 received: Instant::now(),

@@ -27,23 +27,34 @@ const SUBJECT: StoreSubject<BucketStore> = StoreSubject {
     lacks: &[Need::Fifo, Need::PushedLoss, Need::PushedWakeup],
 };
 
+/// Whether a suite runs the cases that restart the server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Restarts {
+    Skipped,
+    Tested,
+}
+
 fn main() -> ExitCode {
     // One server has no skew, and the cases then wait less for each expiry.
-    let mut suites = vec![suite("s3", "clock_skew=0", false)];
+    let mut suites = vec![suite("s3", "clock_skew=0", Restarts::Skipped)];
     if Extra::enabled() {
         // On a busy machine, a restart can take longer than the usual TTLs of the suite.
-        suites.push(suite(&Extra::S3.tag("default settings"), "", true).with_time_scale(2.0));
+        suites.push(suite(&Extra::S3.tag("default settings"), "", Restarts::Tested).with_time_scale(2.0));
     } else {
         skip_heavy_cases();
     }
     Suite::run_together(suites)
 }
 
-fn suite(name: &str, options: &'static str, restarts: bool) -> Suite {
-    SUBJECT.suite(name, move || start(options, restarts)).with_parallelism(if restarts { 16 } else { 8 })
+fn suite(name: &str, options: &'static str, restarts: Restarts) -> Suite {
+    SUBJECT.suite(name, move || start(options, restarts)).with_parallelism(if restarts == Restarts::Tested {
+        16
+    } else {
+        8
+    })
 }
 
-async fn start(options: &'static str, restarts: bool) -> Result<Service, ServerError> {
+async fn start(options: &'static str, restarts: Restarts) -> Result<Service, ServerError> {
     let deployment = Deployment::start_with(Kind::S3, Options::default()).await?;
     let address = deployment.addresses()[0];
     // A pooled connection would end with the runtime of the case that has opened it.
@@ -54,7 +65,11 @@ async fn start(options: &'static str, restarts: bool) -> Result<Service, ServerE
         .service(deployment.url().replace("@shop", "@missing"), move |route| linked.url_via(options, route))
         .with_evict(move |name| evict(evicted.clone(), name))
         .with_look(move |name| entries(observed.clone(), name));
-    Ok(if restarts { service.with_restart(move || deployment.restart(Data::Kept)) } else { service })
+    Ok(if restarts == Restarts::Tested {
+        service.with_restart(move || deployment.restart(Data::Kept))
+    } else {
+        service
+    })
 }
 
 fn path(name: &LockName) -> Path {

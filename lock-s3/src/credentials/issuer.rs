@@ -19,9 +19,10 @@ use crate::transport::Transport;
 /// Outside EC2, requests for instance metadata often get no response at all.
 const INSTANCE_TIMEOUT: Duration = Duration::from_secs(2);
 
+const ECS_AGENT: &str = "169.254.170.2";
+
 /// Where a container's token may go without TLS: to the agents of ECS and EKS, and to this host.
-const CONTAINER_HOSTS: [&str; 6] =
-    ["169.254.170.2", "169.254.170.23", "[fd00:ec2::23]", "localhost", "127.0.0.1", "[::1]"];
+const CONTAINER_HOSTS: [&str; 6] = [ECS_AGENT, "169.254.170.23", "[fd00:ec2::23]", "localhost", "127.0.0.1", "[::1]"];
 
 pub(crate) enum Issuer {
     WebIdentity { token_file: String, role: String, session: String },
@@ -42,7 +43,7 @@ impl Issuer {
     pub(crate) fn container(environment: &Environment) -> Result<Option<Self>> {
         let relative = environment
             .get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
-            .map(|path| format!("http://{}/{}", CONTAINER_HOSTS[0], path.trim_start_matches('/')));
+            .map(|path| format!("http://{ECS_AGENT}/{}", path.trim_start_matches('/')));
         let Some(url) = relative.as_deref().or(environment.get("AWS_CONTAINER_CREDENTIALS_FULL_URI")) else {
             return Ok(None);
         };
@@ -50,76 +51,108 @@ impl Issuer {
         if url.scheme() != "https" && !CONTAINER_HOSTS.contains(&url.host_str().unwrap_or_default()) {
             return Err(invalid("AWS_CONTAINER_CREDENTIALS_FULL_URI needs https:// for this host"));
         }
-        let file = environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").map(|file| Password::InFile(file.into()));
-        let token = file.or(environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(Secret::new).map(Password::Given));
+
+        let token = match environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
+            Some(file) => Some(Password::InFile(file.into())),
+            None => {
+                environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(|token| Password::Given(Secret::new(token)))
+            }
+        };
         let endpoint = url[..Position::BeforePath].parse()?;
         Ok(Some(Self::Container { endpoint, path: url[Position::BeforePath..].to_owned(), token }))
     }
 
-    /// A server outside AWS must not receive the instance's session token by default.
-    pub(crate) fn instance(environment: &Environment, is_for_aws: bool) -> Result<Option<Self>> {
-        if environment.get("AWS_EC2_METADATA_DISABLED").is_some_and(|it| !it.eq_ignore_ascii_case("false")) {
+    /// Without `allows_default_endpoint`, only a metadata service that the variables name is used. A server outside AWS
+    /// must not receive the instance's session token by default.
+    pub(crate) fn instance(environment: &Environment, allows_default_endpoint: bool) -> Result<Option<Self>> {
+        if environment.get("AWS_EC2_METADATA_DISABLED").is_some_and(|value| !value.eq_ignore_ascii_case("false")) {
             return Ok(None);
         }
         match environment.endpoint("AWS_EC2_METADATA_SERVICE_ENDPOINT")? {
             Some(endpoint) => Ok(Some(Self::Instance(endpoint))),
-            None if is_for_aws => Ok(Some(Self::Instance("http://169.254.169.254".parse()?))),
+            None if allows_default_endpoint => Ok(Some(Self::Instance("http://169.254.169.254".parse()?))),
             None => Ok(None),
         }
     }
 
     /// `profile` can set the endpoint of STS.
     pub(super) async fn fetch(&self, services: &Services<'_>, profile: Option<&Profile<'_>>) -> Result<Keys> {
-        let convert = |keys: Arc<AwsCredential>, origin: &str| {
-            Keys::new(&keys.key_id, &keys.secret_key, keys.token.as_deref(), origin)
-        };
         match self {
             Self::WebIdentity { token_file, role, session } => {
-                let endpoint = services.sts(profile)?;
-                let mut transport = services.transport(&endpoint).await?;
-                // `object_store` reads it again, but its errors cannot be shown.
-                let token = read(Password::InFile(PathBuf::from(token_file))).await;
-                transport.secret = Some(token.map_err(|error| error.in_context("the web identity's token"))?);
-                let endpoint = endpoint.to_string();
-                let settings = [
-                    (Setting::StsEndpoint, endpoint.as_str()),
-                    (Setting::WebIdentityTokenFile, token_file),
-                    (Setting::RoleArn, role),
-                    (Setting::RoleSessionName, session),
-                ];
-                let keys = request(transport, &settings).await;
-                let keys = keys.map_err(|error| error.in_context("cannot assume the web identity's role"))?;
-                Ok(convert(keys, &format!("a web identity, as the role {role}"))?.expiring(None))
+                let sts = services.sts(profile)?;
+                web_identity_keys(services, &sts, token_file, role, session).await
             }
-            Self::Container { endpoint, path, token } => {
-                let mut transport = services.network.local_transport(endpoint).await?;
-                if let Some(token) = token {
-                    let token = read(token.clone()).await?;
-                    let header = HeaderValue::from_str(token.expose());
-                    transport.authorization =
-                        Some(header.map_err(|_| invalid("invalid container authorization token"))?);
-                    transport.secret = Some(token);
-                }
-                let keys = request(transport, &[(Setting::ContainerCredentialsRelativeUri, path)]).await;
-                convert(keys.map_err(|error| error.in_context("no container credentials"))?, "the container's role")
-            }
-            Self::Instance(endpoint) => {
-                let url = endpoint.to_string();
-                let settings = [(Setting::MetadataEndpoint, url.as_str())];
-                let keys =
-                    timeout(INSTANCE_TIMEOUT, request(services.network.local_transport(endpoint).await?, &settings))
-                        .await;
-                let timed_out =
-                    |_| Err(Error::new(ErrorKind::Unavailable, format!("no response from {endpoint}")).lasting());
-                convert(keys.unwrap_or_else(timed_out).map_err(no_instance_role)?, "the instance's role")
-            }
+            Self::Container { endpoint, path, token } => container_keys(services, endpoint, path, token.as_ref()).await,
+            Self::Instance(endpoint) => instance_keys(services, endpoint).await,
         }
     }
 }
 
+async fn web_identity_keys(
+    services: &Services<'_>,
+    sts: &Endpoint,
+    token_file: &str,
+    role: &str,
+    session: &str,
+) -> Result<Keys> {
+    let mut transport = services.transport(sts).await?;
+    // `object_store` reads the file again, but its errors cannot be shown.
+    let token = read(Password::InFile(PathBuf::from(token_file))).await;
+    transport.secret = Some(token.map_err(|error| error.in_context("the web identity's token"))?);
+
+    let url = sts.to_string();
+    let settings = [
+        (Setting::StsEndpoint, url.as_str()),
+        (Setting::WebIdentityTokenFile, token_file),
+        (Setting::RoleArn, role),
+        (Setting::RoleSessionName, session),
+    ];
+    let result = request(transport, &settings).await;
+    let credential = result.map_err(|error| error.in_context("cannot assume the web identity's role"))?;
+    let keys = to_keys(&credential, &format!("a web identity, as the role {role}"))?;
+    Ok(keys.expiring(None))
+}
+
+async fn container_keys(
+    services: &Services<'_>,
+    endpoint: &Endpoint,
+    path: &str,
+    token: Option<&Password>,
+) -> Result<Keys> {
+    let mut transport = services.network.local_transport(endpoint).await?;
+    if let Some(source) = token {
+        let token = read(source.clone()).await?;
+        let header = HeaderValue::from_str(token.expose());
+        transport.authorization = Some(header.map_err(|_| invalid("invalid container authorization token"))?);
+        transport.secret = Some(token);
+    }
+    let result = request(transport, &[(Setting::ContainerCredentialsRelativeUri, path)]).await;
+    let credential = result.map_err(|error| error.in_context("no container credentials"))?;
+    to_keys(&credential, "the container's role")
+}
+
+async fn instance_keys(services: &Services<'_>, endpoint: &Endpoint) -> Result<Keys> {
+    let transport = services.network.local_transport(endpoint).await?;
+    let url = endpoint.to_string();
+    let settings = [(Setting::MetadataEndpoint, url.as_str())];
+    let result = match timeout(INSTANCE_TIMEOUT, request(transport, &settings)).await {
+        Ok(result) => result,
+        Err(_) => Err(Error::new(ErrorKind::Unavailable, format!("no response from {endpoint}")).lasting()),
+    };
+    let credential = result.map_err(no_instance_role)?;
+    to_keys(&credential, "the instance's role")
+}
+
+fn to_keys(credential: &AwsCredential, origin: &str) -> Result<Keys> {
+    Keys::new(&credential.key_id, &credential.secret_key, credential.token.as_deref(), origin)
+}
+
 /// `object_store` implements each protocol, but `transport` alone decides which server gets the requests.
 async fn request(transport: Transport, settings: &[(Setting, &str)]) -> Result<Arc<AwsCredential>> {
-    let builder = settings.iter().fold(transport.builder(), |it, (name, value)| it.with_config(*name, *value));
+    let mut builder = transport.builder();
+    for &(name, value) in settings {
+        builder = builder.with_config(name, value);
+    }
     let client = builder.with_bucket_name("unused").build().map_err(from_store)?;
     client.credentials().get_credential().await.map_err(from_store)
 }

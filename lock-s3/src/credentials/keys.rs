@@ -1,4 +1,4 @@
-//! What every source of keys needs and yields.
+//! The keys that sign requests, and the context in which a source fetches them.
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -33,7 +33,9 @@ pub(crate) struct Keys {
 impl Keys {
     /// `object_store` panics on a value that is invalid in a header.
     pub(super) fn new(id: &str, secret: &str, token: Option<&str>, origin: impl Into<String>) -> Result<Self> {
-        if id.is_empty() || !id.bytes().chain(token.unwrap_or_default().bytes()).all(|byte| byte.is_ascii_graphic()) {
+        let is_printable = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic());
+        let is_valid = !id.is_empty() && is_printable(id) && token.is_none_or(is_printable);
+        if !is_valid {
             return Err(invalid("invalid access key ID or session token: expected one word of ASCII"));
         }
         let credential = AwsCredential { key_id: id.into(), secret_key: secret.into(), token: token.map(Into::into) };
@@ -47,7 +49,10 @@ impl Keys {
 
     /// Schedules the refresh for half of the remaining time.
     pub(super) fn expiring(self, expiry: Option<SystemTime>) -> Self {
-        let left = expiry.map_or(Duration::MAX, |time| time.duration_since(Clock::wall()).unwrap_or_default());
+        let left = match expiry {
+            Some(expiry) => expiry.duration_since(Clock::wall()).unwrap_or_default(),
+            None => Duration::MAX,
+        };
         Self { refresh_after: MAX_REFRESH_INTERVAL.min(left / 2), ..self }
     }
 }
@@ -61,16 +66,28 @@ pub(crate) struct Services<'a> {
 }
 
 impl Services<'_> {
-    /// Returns the endpoint that the variables or the profile set for a service.
-    pub(super) fn configured(&self, service: &str, profile: Option<&Profile<'_>>) -> Result<Option<Endpoint>> {
-        match (self.environment.service_endpoint(service)?, profile) {
-            (None, Some(profile)) => profile.endpoint(service, self.environment),
-            (endpoint, _) => Ok(endpoint),
+    /// Returns the endpoint that the variables or the profile set for `service`, or else Amazon's own in `region`,
+    /// whose name starts with `aws_host`.
+    pub(super) fn endpoint(
+        &self,
+        service: &str,
+        profile: Option<&Profile<'_>>,
+        aws_host: &str,
+        region: &str,
+    ) -> Result<Endpoint> {
+        if let Some(endpoint) = self.environment.service_endpoint(service)? {
+            return Ok(endpoint);
         }
+        if let Some(profile) = profile
+            && let Some(endpoint) = profile.endpoint(service, self.environment)?
+        {
+            return Ok(endpoint);
+        }
+        aws_endpoint(aws_host, region)
     }
 
     pub(super) fn sts(&self, profile: Option<&Profile<'_>>) -> Result<Endpoint> {
-        self.configured("sts", profile)?.map_or_else(|| aws_endpoint("sts", self.region), Ok)
+        self.endpoint("sts", profile, "sts", self.region)
     }
 
     pub(super) async fn transport(&self, endpoint: &Endpoint) -> Result<Transport> {

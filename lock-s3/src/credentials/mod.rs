@@ -1,7 +1,7 @@
 //! Fetches the keys that sign requests. If the selected source fails, no other one is tried.
-mod profile_chain;
 mod issuer;
 mod keys;
+mod profile_chain;
 mod role;
 mod source;
 mod sso;

@@ -31,30 +31,43 @@ impl SourceKind {
     /// The order is that of the AWS CLI.
     fn without_role(profile: &Profile<'_>) -> Option<Self> {
         let has = |key| profile.get(key).is_some();
-        let candidates = [
-            (has("web_identity_token_file"), Self::WebIdentity),
-            (has("sso_account_id") || has("sso_role_name"), Self::Sso),
-            (has(KEY_ID) && profile.credentials.is_some_and(|section| section.contains_key(KEY_ID)), Self::Static),
-            (has("login_session"), Self::ConsoleSignIn),
-            (has("credential_process"), Self::Process),
-            (has(KEY_ID), Self::Static),
-        ];
-        candidates.into_iter().find_map(|(applies, kind)| applies.then_some(kind))
+        let has_key_in_credentials_file =
+            has(KEY_ID) && profile.credentials.is_some_and(|section| section.contains_key(KEY_ID));
+        if has("web_identity_token_file") {
+            Some(Self::WebIdentity)
+        } else if has("sso_account_id") || has("sso_role_name") {
+            Some(Self::Sso)
+        } else if has_key_in_credentials_file {
+            Some(Self::Static)
+        } else if has("login_session") {
+            Some(Self::ConsoleSignIn)
+        } else if has("credential_process") {
+            Some(Self::Process)
+        } else if has(KEY_ID) {
+            Some(Self::Static)
+        } else {
+            None
+        }
     }
 }
 
 pub(super) async fn fetch(selected: Profile<'_>, services: &Services<'_>, sso: &Sso) -> Result<Keys> {
-    if let (None, Some(boto)) = (SourceKind::of(&selected), &selected.files.boto) {
+    if SourceKind::of(&selected).is_none()
+        && let Some(boto) = &selected.files.boto
+    {
         let get = |key| boto.get(key).map_or("", String::as_str);
         return Keys::new(get(KEY_ID), get(SECRET_KEY), None, "boto's configuration file");
     }
+
     let name = selected.describe();
     let chain = Chain::starting_at(selected)?;
     let sources = Sources { selected: chain.roles.first().unwrap_or(&chain.last), services, sso };
     let keys = sources.fetch(&chain.last, chain.kind).await;
     let mut keys = keys.map_err(|error| error.in_context(chain.last.describe()))?;
+
     for profile in chain.roles.iter().rev() {
-        let assumed = role::assume(profile, &keys, &services.sts(Some(sources.selected))?, services).await;
+        let sts = services.sts(Some(sources.selected))?;
+        let assumed = role::assume(profile, &keys, &sts, services).await;
         keys =
             assumed.map_err(|error| error.in_context(format!("cannot assume the role of {}", profile.describe())))?;
     }
@@ -67,7 +80,7 @@ struct Chain<'a> {
     /// Each gets its keys from the next.
     roles: Vec<Profile<'a>>,
     last: Profile<'a>,
-    /// It is `Role` for a `credential_source`.
+    /// How `last` gets its keys. This is `Role` if it has a `credential_source`.
     kind: Option<SourceKind>,
 }
 
@@ -90,7 +103,7 @@ impl<'a> Chain<'a> {
                 _ => return refuse("has a role_arn, so it needs either source_profile or credential_source"),
             }
             // A source's own keys come before its role, so that a profile can be its own source.
-            let has_keys = profile.get(KEY_ID).or(profile.get(SECRET_KEY)).is_some();
+            let has_keys = profile.get(KEY_ID).is_some() || profile.get(SECRET_KEY).is_some();
             kind = if has_keys { SourceKind::without_role(&profile) } else { SourceKind::of(&profile) };
         }
         Ok(Self { roles, last: profile, kind })
@@ -141,7 +154,11 @@ impl Sources<'_> {
         let environment = self.services.environment;
         let issuer = match name.to_ascii_lowercase().as_str() {
             "ecscontainer" => Issuer::container(environment)?,
-            "ec2instancemetadata" => Issuer::instance(environment, true)?,
+            "ec2instancemetadata" => {
+                // The profile requests the instance's role, whichever server it is for.
+                let allows_default_endpoint = true;
+                Issuer::instance(environment, allows_default_endpoint)?
+            }
             // Keys in the variables come before any profile, so there are none.
             "environment" => None,
             _ => return Err(invalid("invalid credential_source: expected EcsContainer or Ec2InstanceMetadata")),
@@ -151,19 +168,17 @@ impl Sources<'_> {
     }
 
     async fn run_process(&self, command_line: &str) -> Result<Keys> {
-        // Windows paths have backslashes.
-        let command_line = if cfg!(windows) { command_line.replace('\\', r"\\") } else { command_line.to_owned() };
-        // shlex would take a word that starts with `#` for a comment. A command cannot contain a NUL.
-        let words = shlex::split(&command_line.replace('#', "\0")).unwrap_or_default();
-        let words = Vec::from_iter(words.iter().map(|word| word.replace('\0', "#")));
+        let words = split_command(command_line);
         let [program, arguments @ ..] = &words[..] else {
             return Err(invalid("invalid credential_process: expected a command with balanced quotes"));
         };
         let name = format!("the credential_process {}", show_path(program.as_ref()));
         let mut command = Command::new(program);
         command.args(arguments);
-        let output = self.services.programs.run(&name, command, true).await?;
-        let field = |name: &str| output[name].as_str().filter(|text| !text.is_empty());
+        let wants_terminal = true;
+        let output = self.services.programs.run(&name, command, wants_terminal).await?;
+
+        let field = |key: &str| output[key].as_str().filter(|text| !text.is_empty());
         match (output["Version"].as_u64(), field("AccessKeyId"), field("SecretAccessKey")) {
             (Some(1), Some(id), Some(secret)) => {
                 let keys = Keys::new(id, secret, field("SessionToken"), "credential_process")?;
@@ -172,6 +187,15 @@ impl Sources<'_> {
             _ => Err(invalid(format!("{name} printed no JSON with Version 1, AccessKeyId and SecretAccessKey"))),
         }
     }
+}
+
+/// Splits a command line into words, and returns none if its quotes are unbalanced.
+fn split_command(command_line: &str) -> Vec<String> {
+    // Windows paths have backslashes.
+    let command_line = if cfg!(windows) { command_line.replace('\\', r"\\") } else { command_line.to_owned() };
+    // shlex treats a word that starts with `#` as a comment. So a NUL, which no command contains, stands in for it.
+    let words = shlex::split(&command_line.replace('#', "\0")).unwrap_or_default();
+    words.iter().map(|word| word.replace('\0', "#")).collect()
 }
 
 fn unsupported(setting: &str) -> String {

@@ -32,11 +32,12 @@ pub(super) async fn assume(
     let mut transport = services.transport(&url.as_str().parse()?).await?;
     transport.secret = keys.credential.token.as_ref().map(Secret::new);
     let response = transport.send(request).await?;
+
     let body = String::from_utf8_lossy(response.body());
     let field = |name| element(&body, name).map(str::trim).ok_or_else(|| malformed(name));
     let origin = format!("{}, then the role {}", keys.origin, profile.get("role_arn").unwrap_or_default());
-    let keys = Keys::new(field("AccessKeyId")?, field("SecretAccessKey")?, Some(field("SessionToken")?), origin)?;
-    Ok(keys.expiring(parse_time(field("Expiration")?)))
+    let role_keys = Keys::new(field("AccessKeyId")?, field("SecretAccessKey")?, Some(field("SessionToken")?), origin)?;
+    Ok(role_keys.expiring(parse_time(field("Expiration")?)))
 }
 
 fn form(profile: &Profile<'_>) -> String {

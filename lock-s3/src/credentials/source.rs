@@ -1,9 +1,10 @@
 use lock_core::{Credentials, Password, Result, Secret, read_files};
 
-use super::profile_chain::{self, SourceKind};
 use super::issuer::Issuer;
 use super::keys::{Keys, Services};
+use super::profile_chain::{self, SourceKind};
 use super::sso::Sso;
+use crate::config::AccessKey;
 use crate::environment::Environment;
 use crate::error::invalid;
 use crate::profile::{Profile, SharedFiles};
@@ -11,7 +12,7 @@ use crate::profile::{Profile, SharedFiles};
 #[allow(clippy::large_enum_variant, reason = "a client has only one, and the sizes differ between platforms")]
 pub(crate) enum KeySource {
     /// The access key ID and the secret of the URL, or the application's provider.
-    Url(Secret, Password),
+    Url(AccessKey),
     Variables(Credentials),
     /// The profile that the environment selects. Each refresh reads it again.
     Profile,
@@ -21,7 +22,7 @@ pub(crate) enum KeySource {
 
 impl KeySource {
     pub(crate) fn in_variables(environment: &Environment) -> Result<Option<Self>> {
-        if environment.get("AWS_ACCESS_KEY_ID").or(environment.get("AWS_SECRET_ACCESS_KEY")).is_none() {
+        if environment.get("AWS_ACCESS_KEY_ID").is_none() && environment.get("AWS_SECRET_ACCESS_KEY").is_none() {
             return Ok(None);
         }
         let mut keys = Credentials::new(environment.require("AWS_SECRET_ACCESS_KEY")?);
@@ -46,12 +47,13 @@ impl KeySource {
 
     pub(crate) async fn fetch(&self, services: &Services<'_>, sso: &Sso) -> Result<Keys> {
         match self {
-            Self::Url(id, Password::Provider(provider)) => {
+            Self::Url(AccessKey { id, secret: Password::Provider(provider) }) => {
                 Keys::from_credentials(&provider.fetch().await?, id.expose(), "the application's provider")
             }
-            Self::Url(id, secret) => {
-                let secret = secret.clone();
-                Keys::new(id.expose(), read_files(move || secret.read()).await?.expose(), None, "the URL")
+            Self::Url(AccessKey { id, secret }) => {
+                let source = secret.clone();
+                let secret = read_files(move || source.read()).await?;
+                Keys::new(id.expose(), secret.expose(), None, "the URL")
             }
             Self::Variables(keys) => Keys::from_credentials(keys, "", "AWS_ACCESS_KEY_ID"),
             Self::Profile => {

@@ -1,5 +1,5 @@
 //! Gets keys from IAM Identity Center, with the token of `aws sso login`. reqsign implements the protocol and refreshes
-//! the token. This gives it the settings, our HTTP client and a hash function.
+//! the token. This module gives reqsign the settings, our HTTP client and a hash function.
 use std::collections::HashMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -21,7 +21,6 @@ use super::keys::{Keys, Services};
 use super::sso_cache;
 use crate::config::is_label;
 use crate::error::invalid;
-use crate::location::aws_endpoint;
 use crate::network::Network;
 use crate::profile::Profile;
 
@@ -40,14 +39,11 @@ impl Sso {
         selected: &Profile<'_>,
         services: &Services<'_>,
     ) -> Result<Keys> {
-        let (settings, region) = settings(profile)?;
-        let endpoint = |service, host| {
-            services.configured(service, Some(selected))?.map_or_else(|| aws_endpoint(host, region), Ok)
-        };
+        let SsoSettings { config_file, region } = settings(profile)?;
         let adapter = Arc::new(Adapter {
-            settings,
-            portal: endpoint("sso", "portal.sso")?,
-            oidc: endpoint("sso_oidc", "oidc")?,
+            settings: config_file,
+            portal: services.endpoint("sso", Some(selected), "portal.sso", region)?,
+            oidc: services.endpoint("sso_oidc", Some(selected), "oidc", region)?,
             network: services.network.clone(),
             cache: Mutex::default(),
             failure: Mutex::default(),
@@ -58,24 +54,34 @@ impl Sso {
             .with_file_read(Arc::clone(&adapter))
             .with_http_send(Arc::clone(&adapter))
             .with_crypto(OnlySha1);
-        let keys = self.0.provide_credential(&context).await.map_err(|error| {
-            lock(&adapter.failure).take().unwrap_or_else(|| Error::new(ErrorKind::Denied, error.to_string()))
-        })?;
-        let keys = keys.ok_or_else(|| invalid("it has no SSO settings"))?;
+
+        let issued = match self.0.provide_credential(&context).await {
+            Ok(Some(issued)) => issued,
+            Ok(None) => return Err(invalid("it has no SSO settings")),
+            Err(error) => {
+                let request_error = lock(&adapter.failure).take();
+                return Err(request_error.unwrap_or_else(|| Error::new(ErrorKind::Denied, error.to_string())));
+            }
+        };
         let origin = format!("SSO, as the role {}", profile.get("sso_role_name").unwrap_or_default());
-        let expiry = keys.expires_in.map(Timestamp::as_system_time);
-        Ok(Keys::new(&keys.access_key_id, &keys.secret_access_key, keys.session_token.as_deref(), origin)?
-            .expiring(expiry))
+        let keys =
+            Keys::new(&issued.access_key_id, &issued.secret_access_key, issued.session_token.as_deref(), origin)?;
+        Ok(keys.expiring(issued.expires_in.map(Timestamp::as_system_time)))
     }
 }
 
-/// Returns a config file with only the profile's SSO settings, and their region.
-fn settings<'a>(profile: &Profile<'a>) -> Result<(String, &'a str)> {
+struct SsoSettings<'a> {
+    /// The text of a config file with only the profile's SSO settings.
+    config_file: String,
+    region: &'a str,
+}
+
+fn settings<'a>(profile: &Profile<'a>) -> Result<SsoSettings<'a>> {
     let session = profile.get("sso_session");
-    let section = session.map(|name| {
-        profile.files.section("sso-session", name).ok_or_else(|| invalid("its sso_session does not exist"))
-    });
-    let section = section.transpose()?;
+    let section = session.and_then(|name| profile.files.section("sso-session", name));
+    if session.is_some() && section.is_none() {
+        return Err(invalid("its sso_session does not exist"));
+    }
     let get = |key: &str| {
         let in_session = section.and_then(|section| section.get(key)).map(String::as_str);
         in_session.or(profile.get(key)).ok_or_else(|| invalid(format!("{key} is not set")))
@@ -84,15 +90,17 @@ fn settings<'a>(profile: &Profile<'a>) -> Result<(String, &'a str)> {
     if !is_label(region) {
         return Err(invalid("invalid sso_region: expected a name such as eu-west-1"));
     }
+
     let mut text =
         format!("[default]\nsso_account_id={}\nsso_role_name={}\n", get("sso_account_id")?, get("sso_role_name")?);
     if let Some(name) = session {
         text += &format!("sso_session={name}\n[sso-session {name}]\n");
     }
     text += &format!("sso_start_url={}\nsso_region={region}\n", get("sso_start_url")?);
-    Ok((text, region))
+    Ok(SsoSettings { config_file: text, region })
 }
 
+/// Reads files and sends requests for reqsign.
 struct Adapter {
     settings: String,
     portal: Endpoint,
@@ -112,13 +120,14 @@ impl Adapter {
         *request.uri_mut() = format!("{endpoint}{path}").parse().map_err(|_| invalid("invalid endpoint of SSO"))?;
         let transport = self.network.transport(endpoint, Tls::new()).await?;
         let response = transport.pool.send(&request).await.map_err(|error| error.in_context(&endpoint.address))?;
-        let (kind, summary) = match response.status() {
-            status if status.is_success() => {
-                if is_refresh {
-                    self.store_token(response.body().clone()).await;
-                }
-                return Ok(response);
+
+        if response.status().is_success() {
+            if is_refresh {
+                self.store_token(response.body().clone()).await;
             }
+            return Ok(response);
+        }
+        let (kind, summary) = match response.status() {
             status if status.is_server_error() => (ErrorKind::Unavailable, "SSO is unavailable"),
             StatusCode::TOO_MANY_REQUESTS => (ErrorKind::Unavailable, "SSO is throttling requests"),
             StatusCode::FORBIDDEN if !is_refresh => (ErrorKind::Denied, "SSO denied the account or the role"),
@@ -148,7 +157,8 @@ impl FileRead for Adapter {
         if path == SETTINGS {
             return Ok(self.settings.clone().into());
         }
-        let path = lock(&self.cache).insert(path.into()).clone();
+        let path = PathBuf::from(path);
+        *lock(&self.cache) = Some(path.clone());
         let cached = read_files(move || sso_cache::read(&path).map_err(|error| invalid(error.to_string()))).await;
         cached.map(|json| json.to_string().into()).map_err(|error| reqsign_core::Error::unexpected(error.to_string()))
     }

@@ -10,7 +10,7 @@ use tempfile::NamedTempFile;
 
 pub(super) fn read(path: &Path) -> io::Result<Value> {
     let mut cached: Value = read_text(path)?.parse().map_err(|_| io::ErrorKind::InvalidData)?;
-    // Some versions of the AWS CLI write this in place of the `Z`.
+    // Some versions of the AWS CLI write `UTC` in place of the `Z`.
     for field in ["expiresAt", "registrationExpiresAt"] {
         if let Some(Value::String(time)) = cached.get_mut(field) {
             *time = time.replace("UTC", "Z");
@@ -22,21 +22,24 @@ pub(super) fn read(path: &Path) -> io::Result<Value> {
 /// Stores the response to a refresh, as the AWS CLI does. The old refresh token may no longer work.
 pub(super) fn update(path: &Path, response: &[u8]) -> io::Result<()> {
     let response: Value = serde_json::from_slice(response)?;
-    let lifetime = response["expiresIn"].as_u64().and_then(|seconds| u32::try_from(seconds).ok());
-    let (Value::Object(mut cached), Some(token), Some(lifetime)) =
-        (read(path)?, response["accessToken"].as_str(), lifetime)
-    else {
-        return Err(io::ErrorKind::InvalidData.into());
-    };
+    let Value::Object(mut cached) = read(path)? else { return Err(io::ErrorKind::InvalidData.into()) };
+    let access_token = response["accessToken"].as_str().ok_or(io::ErrorKind::InvalidData)?;
+    let seconds = response["expiresIn"].as_u64().ok_or(io::ErrorKind::InvalidData)?;
+    let lifetime = u32::try_from(seconds).map_err(|_| io::ErrorKind::InvalidData)?;
+
     let expiry = humantime::format_rfc3339_seconds(Clock::wall() + Duration::from_secs(lifetime.into()));
-    cached.insert("accessToken".into(), token.into());
+    cached.insert("accessToken".into(), access_token.into());
     cached.insert("expiresAt".into(), expiry.to_string().into());
     if let Some(token) = response["refreshToken"].as_str() {
         cached.insert("refreshToken".into(), token.into());
     }
-    // Only its owner can read it, and other processes see either the old file or the new one.
+    replace_file(path, &Value::Object(cached).to_string())
+}
+
+/// Replaces a file atomically with one that only its owner can read.
+fn replace_file(path: &Path, content: &str) -> io::Result<()> {
     let mut file = NamedTempFile::new_in(path.with_file_name(""))?;
-    file.write_all(Value::Object(cached).to_string().as_bytes())?;
+    file.write_all(content.as_bytes())?;
     // As root under sudo, this keeps the file readable for the user.
     #[cfg(unix)]
     {

@@ -17,5 +17,6 @@ pub(crate) fn config(url: &str) -> S3Config {
 /// Configures the administrator's client for the bucket, as an application would.
 pub(crate) fn client_builder(address: SocketAddr) -> AmazonS3Builder {
     let builder = AmazonS3Builder::new().with_endpoint(format!("http://{address}")).with_allow_http(true);
-    builder.with_bucket_name("shop").with_access_key_id(MINIO_KEYS.0).with_secret_access_key(MINIO_KEYS.1)
+    let (key_id, secret) = MINIO_KEYS;
+    builder.with_bucket_name("shop").with_access_key_id(key_id).with_secret_access_key(secret)
 }

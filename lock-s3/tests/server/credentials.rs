@@ -113,6 +113,7 @@ pub(crate) async fn expired_keys_are_replaced_and_a_failing_provider_is_transien
     // After a rejection, no request is sent for this long.
     sleep(SECOND).await;
     assert_eq!(backend.inspect(&claim("rotated").name).await.unwrap(), None);
-    replace(Ok(Credentials::new(MINIO_KEYS.1).with_user(MINIO_KEYS.0))).await;
+    let (key_id, secret) = MINIO_KEYS;
+    replace(Ok(Credentials::new(secret).with_user(key_id))).await;
     acquires(&backend, &mut claim("rotated")).await;
 }

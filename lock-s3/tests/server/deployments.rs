@@ -2,7 +2,7 @@
 
 use futures_util::{StreamExt, stream};
 use lock_core::{ErrorKind, LockClient};
-use lock_lab::{Data, Probe, Server, minio, minio_url, seaweedfs, soon};
+use lock_lab::{Data, MINIO_KEYS, Probe, Server, minio, minio_url, seaweedfs, soon};
 use lock_matrix::{Certificate, Deployment, Kind, Options};
 use object_store::ObjectStoreExt;
 use tokio::time::sleep;
@@ -34,9 +34,10 @@ pub(crate) async fn more_than_a_page_of_locks_survives_a_restart_with_the_defaul
 }
 
 pub(crate) async fn seaweedfs_passes_the_probe_keeps_names_apart_and_gets_no_new_bucket() {
+    let (key_id, secret) = MINIO_KEYS;
     let identity = serde_json::json!({
         "name": "admin", "actions": ["Admin"],
-        "credentials": [{ "accessKey": lock_lab::MINIO_KEYS.0, "secretKey": lock_lab::MINIO_KEYS.1 }],
+        "credentials": [{ "accessKey": key_id, "secretKey": secret }],
     });
     let config = serde_json::json!({ "identities": [identity, { "name": "anonymous", "actions": ["Admin"] }] });
     let setup =

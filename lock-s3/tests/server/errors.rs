@@ -76,7 +76,7 @@ pub(crate) async fn a_failed_write_is_not_resent_and_may_have_had_an_effect() {
 pub(crate) async fn each_kind_of_conflict_leads_to_a_new_read() {
     let mut replies =
         vec![failure("409 X", "ConditionalRequestConflict"), failure("404 X", "NoSuchKey"), response("412 X", "")];
-    let (address, log) = intercept(move |request| replies.pop_if(|_| request.grants())).await;
+    let (address, log) = intercept(move |request| if request.grants() { replies.pop() } else { None }).await;
     acquires(&backend(&minio_url(address, "conflicts")), &mut claim("a")).await;
     let log = log.lock().unwrap();
     let methods = log.iter().skip_while(|request| !request.grants()).map(|request| request.method());

@@ -49,7 +49,8 @@ pub(crate) async fn run(name: &str, data: Option<&String>) -> ExitCode {
 pub(crate) async fn the_fence_rejects_the_write_of_a_job_that_was_paused_past_its_lease() {
     let address = server().await;
     let mut job = command(address, "paused");
-    job.arg(address.to_string()).env("AWS_ACCESS_KEY_ID", MINIO_KEYS.0).env("AWS_SECRET_ACCESS_KEY", MINIO_KEYS.1);
+    let (key_id, secret) = MINIO_KEYS;
+    job.arg(address.to_string()).env("AWS_ACCESS_KEY_ID", key_id).env("AWS_SECRET_ACCESS_KEY", secret);
     let mut job = job.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(job.stdout.take().unwrap()).lines();
     let token = soon(output.next_line()).await.unwrap().unwrap();

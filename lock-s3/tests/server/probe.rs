@@ -33,14 +33,18 @@ fn simulate(condition: &'static str, check: Check, headers: &'static str) -> imp
             return Some(format!("HTTP/1.0 200 X\r\nETag: {weak}{}{headers}\r\n\r\nx", writes.len()));
         }
         let expected = request.header("if-match").map_or(0, |tag| tag.parse().unwrap());
-        let is_accepted = match request.header(condition).map_or(Check::Atomic, |_| check) {
+        let applied_check = if request.header(condition).is_some() { check } else { Check::Atomic };
+        let is_accepted = match applied_check {
             Check::Atomic | Check::WeakTag => expected == writes.len(),
             Check::Ignored => true,
             Check::BeforeBody => expected == writes.partition_point(|written| *written < request.started),
             Check::AlwaysFails => false,
         };
-        writes.extend(is_accepted.then(Instant::now));
-        Some(response(&format!("{} X\r\nETag: {}", if is_accepted { 200 } else { 412 }, writes.len()), ""))
+        if is_accepted {
+            writes.push(Instant::now());
+        }
+        let status = if is_accepted { 200 } else { 412 };
+        Some(response(&format!("{status} X\r\nETag: {}", writes.len()), ""))
     }
 }
 
@@ -69,8 +73,10 @@ pub(crate) async fn doctor_finds_a_fault_that_the_first_probe_misses() {
     let mut faulty = simulate("if-none-match", Check::BeforeBody, "");
     let mut probes = 0;
     let (address, _) = intercept(move |request| {
-        probes += usize::from(request.method() == "DELETE");
-        (probes >= 5).then(|| faulty(request))?
+        if request.method() == "DELETE" {
+            probes += 1;
+        }
+        if probes >= 5 { faulty(request) } else { None }
     })
     .await;
     assert_eq!(
@@ -81,17 +87,22 @@ pub(crate) async fn doctor_finds_a_fault_that_the_first_probe_misses() {
 
 pub(crate) async fn the_probe_of_a_fence_survives_resets_after_a_conflict() {
     let mut store = simulate("if-match", Check::Atomic, "");
-    let mut resets = vec![String::new(); 2];
-    let (address, log) =
-        intercept(move |request| resets.pop_if(|_| request.header("if-match").is_some()).or_else(|| store(request)))
-            .await;
+    let mut resets_left = 2;
+    let (address, log) = intercept(move |request| {
+        if resets_left > 0 && request.header("if-match").is_some() {
+            resets_left -= 1;
+            return Some(String::new());
+        }
+        store(request)
+    })
+    .await;
     lock_fence::ConditionalStore::new(objects(address)).await.unwrap();
     assert_eq!(log.lock().unwrap().iter().filter(|request| request.method() == "PUT").count(), 9 + 2);
 }
 
 pub(crate) async fn a_failed_probe_is_repeated_and_concurrent_calls_share_one() {
     let mut outage = Some(failure("503 X", "SlowDown"));
-    let (address, log) = intercept(move |request| outage.take_if(|_| request.method() == "PUT")).await;
+    let (address, log) = intercept(move |request| if request.method() == "PUT" { outage.take() } else { None }).await;
     let backend = backend(&minio_url(address, "repeated"));
     assert!(assert_fails(backend.try_acquire(&claim("a")).await, Unavailable, "throttling").had_no_effect());
     join_all(["a", "b", "c"].map(async |name| acquires(&backend, &mut claim(name)).await)).await;

@@ -88,7 +88,8 @@ pub(crate) async fn each_operation_needs_the_documented_requests() {
 /// On Amazon S3, the `Date` of an error is behind that of a success. Here it is behind by more than the TTL.
 pub(crate) async fn the_first_grant_of_a_name_does_not_count_from_the_date_of_its_404() {
     let missing = failure("404 X\r\nDate: Thu, 01 Jan 2026 00:00:00 GMT", "NoSuchKey");
-    let (address, _) = intercept(move |it| it.head.starts_with("GET /shop/lag/locks/").then(|| missing.clone())).await;
+    let (address, _) =
+        intercept(move |request| request.head.starts_with("GET /shop/lag/locks/").then(|| missing.clone())).await;
     let lagging = backend(&minio_url(address, "lag"));
     let rival = backend(&minio_url(server().await, "lag"));
     for (name, mode) in [("writer", Mode::Exclusive), ("reader", Mode::Shared)] {

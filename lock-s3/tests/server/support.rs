@@ -38,11 +38,15 @@ pub(crate) fn objects(address: SocketAddr) -> AmazonS3 {
 /// Sends a request as the administrator, and returns the response's body. A POST goes to the token service.
 pub(crate) async fn admin(method: &str, path: &str, header: (&str, &str), body: &str) -> String {
     let origin = format!("http://{}", server().await);
-    let request = hyper::Request::builder().method(method).uri(format!("{origin}{path}")).header(header.0, header.1);
+    let (name, value) = header;
+    let request = hyper::Request::builder().method(method).uri(format!("{origin}{path}")).header(name, value);
     let mut request = request.body(body.to_owned().into()).unwrap();
-    let keys = AwsCredential { key_id: MINIO_KEYS.0.into(), secret_key: MINIO_KEYS.1.into(), token: None };
+
+    let (key_id, secret) = MINIO_KEYS;
+    let keys = AwsCredential { key_id: key_id.into(), secret_key: secret.into(), token: None };
     let service = if method == "POST" { "sts" } else { "s3" };
     AwsAuthorizer::new(&keys, service, "us-east-1").try_authorize(&mut request, None).unwrap();
+
     let body = request.body_mut().collect().await.unwrap().to_bytes();
     let pool = Pool::new(origin.parse().unwrap(), None, Default::default());
     let response = pool.send(&request.map(|_| body)).await.unwrap();
