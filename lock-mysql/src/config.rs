@@ -1,7 +1,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use lock_core::{Address, LockUrl, Password, Result, Secret, Settings};
+use lock_core::{Address, Error, ErrorKind, LockUrl, Password, Result, Secret, Settings, Tls};
+use lock_net::check_tls;
 
 use crate::sql;
 use crate::tls_options::{self, aliased_flag};
@@ -40,6 +41,8 @@ pub struct MySqlConfig {
     pub(crate) user: Option<Secret>,
     pub(crate) password: Option<Password>,
     pub(crate) tls: TlsPolicy,
+    /// Whether `tls` is from [`with_tls`](Self::with_tls). Unlike the URL's options, that is not ignored for a socket.
+    is_tls_from_setter: bool,
     /// Whether the server may request the password itself over TCP without TLS.
     pub(crate) allows_cleartext: bool,
     pub(crate) creates_table: bool,
@@ -53,7 +56,7 @@ impl MySqlConfig {
     ///
     /// # Errors
     ///
-    /// [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) if the URL lacks a host or a database, or has an unknown
+    /// [`InvalidConfig`](ErrorKind::InvalidConfig) if the URL lacks a host or a database, or has an unknown
     /// option or an invalid value.
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
@@ -82,6 +85,7 @@ impl MySqlConfig {
             user: at_most_one(&settings, "user", user, user_option)?.map(Secret::new),
             password: at_most_one(&settings, "password", password, password_option)?,
             tls: tls_options::policy(url, &mut settings)?,
+            is_tls_from_setter: false,
             allows_cleartext: aliased_flag(&mut settings, "allow_cleartext", &CLEARTEXT_ALIASES)?.unwrap_or(false),
             creates_table: settings.flag("create_schema")?.unwrap_or(true),
             checks_replication: settings.flag("check_replication")?.unwrap_or(true),
@@ -96,6 +100,45 @@ impl MySqlConfig {
         settings.refuse_lock_delay("remove it: MySQL keeps its locks across a restart")?;
         settings.finish()?;
         Ok(config)
+    }
+
+    /// Requires TLS, and replaces all TLS options of the URL. The mode is `VERIFY_IDENTITY`, or `REQUIRED` after
+    /// [`Tls::without_verification`]. Only a URL can select `VERIFY_CA`.
+    ///
+    /// A Unix socket has no TLS. With one, each call of the backend fails with
+    /// [`InvalidConfig`](ErrorKind::InvalidConfig).
+    ///
+    /// URL: the options `ssl-mode`, `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
+    #[must_use]
+    pub fn with_tls(mut self, tls: Tls) -> Self {
+        self.tls = TlsPolicy::required(tls);
+        self.is_tls_from_setter = true;
+        self
+    }
+
+    /// Authenticates as `user`, and replaces the URL's credentials. A [provider](Password::Provider) may return another
+    /// user, in which case `user` can be empty.
+    ///
+    /// URL: `user:password@`, or `user@` with the option `password_file`.
+    #[must_use]
+    pub fn with_login(mut self, user: impl Into<String>, password: Password) -> Self {
+        let user = user.into();
+        // With an empty name, `schema_sql` would grant the permissions to the anonymous account.
+        self.user = if user.is_empty() { None } else { Some(Secret::new(user)) };
+        self.password = Some(password);
+        self
+    }
+
+    /// Fails if the settings from [`with_tls`](Self::with_tls) cannot be applied.
+    pub(crate) fn check_tls_setter(&self) -> Result<()> {
+        if !self.is_tls_from_setter {
+            return Ok(());
+        }
+        if self.socket.is_some() {
+            let message = "with_tls cannot be combined with a Unix socket; replace socket= in the URL with a host";
+            return Err(Error::new(ErrorKind::InvalidConfig, message));
+        }
+        check_tls(&self.tls.settings)
     }
 
     /// Returns the SQL that creates the lock table, for an administrator or a migration tool. It also grants the
@@ -119,4 +162,36 @@ fn at_most_one<T>(settings: &Settings<'_>, what: &str, first: Option<T>, second:
         return Err(settings.invalid(format!("the {what} is set twice; keep one of them")));
     }
     Ok(first.or(second))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls_policy::Mode;
+
+    fn parse(url: &str) -> MySqlConfig {
+        MySqlConfig::from_url(&url.parse().unwrap()).unwrap()
+    }
+
+    #[test]
+    fn with_tls_replaces_the_mode_and_the_files() {
+        let verified = parse("mysql://db/shop?ssl-mode=DISABLED").with_tls(Tls::new().with_ca("/ca"));
+        assert_eq!(verified.tls.mode, Mode::VerifyIdentity);
+        assert!(verified.tls.settings.verifies_server());
+
+        let unverified = verified.with_tls(Tls::new().without_verification());
+        assert_eq!(unverified.tls.mode, Mode::Required);
+        assert_eq!(unverified.tls.settings.ca(), None);
+    }
+
+    #[test]
+    fn with_login_replaces_the_credentials_and_hides_them() {
+        let password = Password::Given(Secret::new("s3cret"));
+        let config = parse("mysql://old:old@db/shop").with_login("app", password.clone());
+        assert_eq!(config.password.as_ref().unwrap().read().unwrap().expose(), "s3cret");
+        assert!(config.schema_sql(None).contains("TO `app`@`%`"));
+        assert!(!format!("{config:?}").contains("s3cret"));
+
+        assert!(!config.with_login("", password).schema_sql(None).contains("GRANT"));
+    }
 }

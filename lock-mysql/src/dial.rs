@@ -58,6 +58,7 @@ impl Dialer {
     }
 
     pub(crate) async fn dial(&self) -> Result<Session> {
+        self.config.check_tls_setter()?;
         let connect = |login: Option<Login>| async move {
             let batched = self.batches.load(Ordering::Relaxed);
             let mut result = self.find_primary(login.as_ref()).await;

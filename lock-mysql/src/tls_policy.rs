@@ -28,6 +28,12 @@ pub(crate) struct TlsPolicy {
 }
 
 impl TlsPolicy {
+    /// Requires TLS, and verifies the certificate and its name unless `settings` turn that off.
+    pub(crate) fn required(settings: Tls) -> Self {
+        let mode = if settings.verifies_server() { Mode::VerifyIdentity } else { Mode::Required };
+        Self { mode, settings }
+    }
+
     /// Reads the certificates, or returns `None` for a connection without TLS.
     pub(crate) async fn load(&self, loader: &TlsLoader, host: &str, is_offered: bool) -> Result<Option<TlsClient>> {
         let uses_tls = match self.mode {

@@ -1,6 +1,6 @@
 use std::fs;
 
-use lock_core::{Backend, Credentials, CredentialsProvider, Error, ErrorKind, Level, LockUrl};
+use lock_core::{Backend, Credentials, CredentialsProvider, Error, ErrorKind, Level, LockUrl, Password, Secret, Tls};
 use lock_lab::{Relay, write_certificates};
 use lock_mysql::{MySqlBackend, MySqlConfig};
 use tempfile::TempDir;
@@ -49,6 +49,34 @@ pub(crate) async fn each_tls_mode_verifies_what_it_names() {
     database.sql("ALTER USER app REQUIRE X509").await;
     assert_fails(database.app("").try_acquire(&claim("a")).await, ErrorKind::Denied, "Access denied");
     assert_eq!(problems(&database.app(&format!("ca={own}/ca.pem&cert={own}/cert.pem&key={own}/key.pem"))).await, []);
+}
+
+pub(crate) async fn the_setters_replace_the_urls_tls_and_login() {
+    let directory = certificates();
+    let database = start_with_tls(&directory).await;
+    database.sql("ALTER USER app REQUIRE SSL").await;
+    let url = database.url("other:wrong") + "?ssl-mode=DISABLED";
+    let with_login = config(&url).unwrap().with_login("app", Password::Given(Secret::new("s3cret")));
+    let with_tls = |tls: Tls| MySqlBackend::new(with_login.clone().with_tls(tls));
+
+    let trusted = Tls::new().with_ca(directory.path().join("ca.pem"));
+    hold(&with_tls(trusted.clone()), "verified").await;
+    hold(&with_tls(Tls::new().without_verification()), "unverified").await;
+    for tls in [Tls::new(), trusted.with_server_name("other.test")] {
+        assert_fails(with_tls(tls).try_acquire(&claim("a")).await, ErrorKind::Denied, "certificate");
+    }
+}
+
+pub(crate) async fn with_tls_never_connects_in_plaintext() {
+    let database = Database::start(&["--tls-version="]).await;
+    let with_tls = |url: &str| MySqlBackend::new(config(url).unwrap().with_tls(Tls::new().without_verification()));
+
+    let over_tcp = with_tls(&database.url("app:s3cret"));
+    assert_fails(over_tcp.try_acquire(&claim("a")).await, ErrorKind::Denied, "does not offer");
+
+    let socket = database.server.directory().join("mysql.sock");
+    let over_socket = with_tls(&format!("mysql://app:s3cret@/shop?socket={}", socket.display()));
+    assert_fails(over_socket.try_acquire(&claim("a")).await, ErrorKind::InvalidConfig, "Unix socket");
 }
 
 pub(crate) async fn a_holder_survives_the_rotation_of_its_password() {

@@ -16,6 +16,8 @@ use lock_lab::{Extra, MARIADB, run_tests, tests};
 fn main() -> ExitCode {
     let quick = tests![
         access::each_tls_mode_verifies_what_it_names,
+        access::the_setters_replace_the_urls_tls_and_login,
+        access::with_tls_never_connects_in_plaintext,
         access::a_holder_survives_the_rotation_of_its_password,
         access::the_urls_of_applications_are_accepted_or_explained,
         connections::waiters_and_cancelled_calls_leave_a_holder_its_only_connection,
