@@ -19,6 +19,8 @@ pub struct S3Config {
     pub(crate) path_style: Option<bool>,
     pub(crate) keys: Option<AccessKey>,
     pub(crate) tls: Tls,
+    /// Set by [`with_tls`](Self::with_tls). The endpoint can be checked only once the environment has been read.
+    pub(crate) requires_tls: bool,
     pub(crate) uses_proxy: Option<bool>,
     pub(crate) sse: Option<String>,
     pub(crate) sse_kms_key: Option<String>,
@@ -31,6 +33,8 @@ pub(crate) struct AccessKey {
     /// Empty if a provider is expected to supply it.
     pub(crate) id: Secret,
     pub(crate) secret: Password,
+    /// Completes the sentence "the keys are from".
+    pub(crate) origin: &'static str,
 }
 
 impl S3Config {
@@ -53,8 +57,9 @@ impl S3Config {
             region: settings.text("region").map(str::to_owned),
             endpoint: settings.parse("endpoint", "https://HOST[:PORT]")?,
             path_style: settings.flag("path_style")?,
-            keys: settings.login()?.map(|(id, secret)| AccessKey { id: Secret::new(id), secret }),
+            keys: settings.login()?.map(|(id, secret)| AccessKey { id: Secret::new(id), secret, origin: "the URL" }),
             tls: if HAS_TLS { tls_settings(&mut settings)? } else { settings.tls()? },
+            requires_tls: false,
             uses_proxy: settings.flag("proxy")?,
             sse: settings.text("sse").map(str::to_owned),
             sse_kms_key: settings.text("sse_kms_key").map(str::to_owned),
@@ -73,6 +78,30 @@ impl S3Config {
         settings.refuse_lock_delay("remove it: S3 keeps its objects across a restart")?;
         settings.finish()?;
         Ok(config)
+    }
+
+    /// Requires TLS for the connections to the bucket, and replaces all TLS options of the URL. If `tls` has no CA
+    /// file, `AWS_CA_BUNDLE` and the profile's `ca_bundle` still apply. The services that issue keys are not affected.
+    ///
+    /// If the URL, a variable or the profile selects an endpoint with `http://`, each call of the backend fails with
+    /// [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig).
+    ///
+    /// URL: the options `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
+    #[must_use]
+    pub fn with_tls(mut self, tls: Tls) -> Self {
+        self.tls = tls;
+        self.requires_tls = true;
+        self
+    }
+
+    /// Signs requests with the access key ID `user` and the secret access key `password`, instead of the keys from the
+    /// URL or the environment. A [provider](Password::Provider) may return another ID, and a session token.
+    ///
+    /// URL: `KEY_ID:SECRET@`, or `KEY_ID@` with the option `password_file`.
+    #[must_use]
+    pub fn with_login(mut self, user: impl Into<String>, password: Password) -> Self {
+        self.keys = Some(AccessKey { id: Secret::new(user), secret: password, origin: "the application" });
+        self
     }
 }
 

@@ -42,6 +42,12 @@ impl Target {
             Err(error) => return Err(error),
         };
 
+        if config.requires_tls && !target.location.server.has_tls {
+            return Err(invalid(format!(
+                "with_tls requires an endpoint with https://, not {}",
+                target.location.server
+            )));
+        }
         let has_tls_files = config.tls.ca().is_some() || config.tls.identity().is_some();
         if has_tls_files && !target.location.server.has_tls {
             return Err(invalid("TLS options require an endpoint with https://"));
@@ -83,7 +89,7 @@ impl<'a> Resolver<'a> {
     fn without_profile(&self) -> Result<Target> {
         let location = Location::new(self.server.clone(), self.region)?;
         let keys = if let Some(key) = &self.config.keys {
-            KeySource::Url(key.clone())
+            KeySource::Configured(key.clone())
         } else if let Some(keys) = KeySource::in_variables(self.environment)? {
             keys
         } else if let Some(issuer) = Issuer::web_identity(self.environment)? {

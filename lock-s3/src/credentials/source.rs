@@ -11,8 +11,8 @@ use crate::profile::{Profile, SharedFiles};
 
 #[allow(clippy::large_enum_variant, reason = "a client has only one, and the sizes differ between platforms")]
 pub(crate) enum KeySource {
-    /// The access key ID and the secret of the URL, or the application's provider.
-    Url(AccessKey),
+    /// The keys or the provider from the URL, or from `with_login`.
+    Configured(AccessKey),
     Variables(Credentials),
     /// The profile that the environment selects. Each refresh reads it again.
     Profile,
@@ -31,13 +31,13 @@ impl KeySource {
     }
 
     pub(crate) fn is_explicit(&self) -> bool {
-        matches!(self, Self::Url(..) | Self::Variables(_))
+        matches!(self, Self::Configured(..) | Self::Variables(_))
     }
 
     /// Returns whether `profile` has a source that the AWS CLI prefers to this one.
     pub(crate) fn yields_to(&self, profile: &Profile<'_>) -> bool {
         match self {
-            Self::Url(..) | Self::Variables(_) => false,
+            Self::Configured(..) | Self::Variables(_) => false,
             Self::Issued(Issuer::WebIdentity { .. }) => SourceKind::of(profile) == Some(SourceKind::Role),
             Self::Profile | Self::Issued(_) | Self::Missing => {
                 SourceKind::of(profile).is_some() || profile.files.boto.is_some()
@@ -47,13 +47,13 @@ impl KeySource {
 
     pub(crate) async fn fetch(&self, services: &Services<'_>, sso: &Sso) -> Result<Keys> {
         match self {
-            Self::Url(AccessKey { id, secret: Password::Provider(provider) }) => {
+            Self::Configured(AccessKey { id, secret: Password::Provider(provider), .. }) => {
                 Keys::from_credentials(&provider.fetch().await?, id.expose(), "the application's provider")
             }
-            Self::Url(AccessKey { id, secret }) => {
+            Self::Configured(AccessKey { id, secret, origin }) => {
                 let source = secret.clone();
                 let secret = read_files(move || source.read()).await?;
-                Keys::new(id.expose(), secret.expose(), None, "the URL")
+                Keys::new(id.expose(), secret.expose(), None, *origin)
             }
             Self::Variables(keys) => Keys::from_credentials(keys, "", "AWS_ACCESS_KEY_ID"),
             Self::Profile => {

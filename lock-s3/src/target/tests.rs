@@ -1,21 +1,52 @@
 //! These only resolve a configuration. They send no request.
+use lock_core::{Password, Secret, Tls};
+
 use super::*;
 
 const KEYS: &str = "ACCESS_KEY_ID=id SECRET_ACCESS_KEY=secret";
 
 /// `variables` lack their prefix `AWS_`.
-fn with_config(url: &str, variables: &str, config: &str) -> Result<Target> {
+fn resolve_config(config: &S3Config, variables: &str, config_file: &str) -> Result<Target> {
     let home = tempfile::tempdir().unwrap();
     std::fs::create_dir(home.path().join(".aws")).unwrap();
-    std::fs::write(home.path().join(".aws/config"), config).unwrap();
+    std::fs::write(home.path().join(".aws/config"), config_file).unwrap();
     let variables = variables.split_whitespace().map(|variable| variable.split_once('=').unwrap());
     let variables = variables.map(|(name, value)| (format!("AWS_{name}"), value.into())).collect();
     let environment = Environment { variables, home: Some(home.path().into()) };
-    Target::resolve(&S3Config::from_url(&url.parse()?)?, &environment, SharedFiles::read(&environment))
+    Target::resolve(config, &environment, SharedFiles::read(&environment))
+}
+
+fn parse(url: &str) -> Result<S3Config> {
+    S3Config::from_url(&url.parse()?)
 }
 
 fn resolve(url: &str, variables: &str) -> Result<Target> {
-    with_config(url, variables, "")
+    resolve_config(&parse(url)?, variables, "")
+}
+
+#[test]
+fn with_tls_refuses_a_plaintext_endpoint_from_any_source() {
+    for (url, variables, config_file) in [
+        ("s3://shop?endpoint=http://host", "", ""),
+        ("s3://shop", "ENDPOINT_URL=http://host", ""),
+        ("s3://shop", "PROFILE=default", "[default]\ncredential_process = keys\nendpoint_url = http://host"),
+    ] {
+        let config = parse(url).unwrap();
+        assert!(resolve_config(&config, variables, config_file).is_ok());
+        let error = resolve_config(&config.with_tls(Tls::new()), variables, config_file).err().unwrap();
+        assert_eq!(error.kind(), lock_core::ErrorKind::InvalidConfig);
+        assert_eq!(error.to_string(), "with_tls requires an endpoint with https://, not http://host");
+    }
+}
+
+#[test]
+fn with_login_overrides_the_url_and_the_variables_and_hides_its_secret() {
+    let config = parse("s3://old:old@shop").unwrap().with_login("new", Password::Given(Secret::new("hunter2")));
+    let target = resolve_config(&config, KEYS, "").unwrap();
+    let KeySource::Configured(key) = target.keys else { panic!("the keys are from the environment") };
+    assert_eq!(key.id.expose(), "new");
+    assert_eq!(key.secret.read().unwrap().expose(), "hunter2");
+    assert!(!format!("{config:?}").contains("hunter2"));
 }
 
 #[test]
@@ -30,7 +61,7 @@ fn the_url_overrides_the_variables_for_the_address() {
         ("s3://shop?endpoint=https://c&path_style=false", "ENDPOINT_URL_S3=invalid", "https://shop.c"),
     ] {
         let location = resolve(url, &format!("{KEYS} {variables}")).unwrap().location;
-        assert_eq!(location.bucket(&S3Config::from_url(&url.parse().unwrap()).unwrap()).unwrap().to_string(), expected);
+        assert_eq!(location.bucket(&parse(url).unwrap()).unwrap().to_string(), expected);
     }
 }
 
@@ -54,7 +85,7 @@ fn the_first_source_of_keys_that_is_set_is_selected() {
     }
     variables = format!("{variables} {KEYS}");
     assert!(matches!(resolve("s3://shop", &variables).unwrap().keys, KeySource::Variables(_)));
-    assert!(matches!(resolve("s3://id:secret@shop", &variables).unwrap().keys, KeySource::Url(..)));
+    assert!(matches!(resolve("s3://id:secret@shop", &variables).unwrap().keys, KeySource::Configured(..)));
     for (url, variables) in [("s3://shop", "EC2_METADATA_DISABLED=TRUE"), ("s3://shop?endpoint=http://127.0.0.1:1", "")]
     {
         assert!(matches!(resolve(url, variables).unwrap().keys, KeySource::Missing), "{url}");
@@ -118,7 +149,7 @@ fn a_profile_never_moves_a_client_that_has_other_keys_to_another_bucket() {
         ("PROFILE=default", "region = cn-north-1", "https://s3.cn-north-1.amazonaws.com.cn cn-north-1", true, false),
     ] {
         let config = format!("[default]\ncredential_process = keys\n{settings}");
-        let target = with_config("s3://shop", variables, &config).unwrap();
+        let target = resolve_config(&parse("s3://shop").unwrap(), variables, &config).unwrap();
         let found = format!("{} {}", target.location.server, target.location.region);
         let found = (&*found, matches!(target.keys, KeySource::Profile), target.ignored_profile.is_some());
         assert_eq!(found, (location, uses_profile, warns), "{variables}, {settings}");

@@ -1,13 +1,14 @@
 //! Tests that need a dedicated server.
 
 use futures_util::{StreamExt, stream};
-use lock_core::{ErrorKind, LockClient};
+use lock_core::{ErrorKind, LockClient, Password, Secret, Tls};
 use lock_lab::{Data, MINIO_KEYS, Probe, Server, minio, minio_url, seaweedfs, soon};
 use lock_matrix::{Certificate, Deployment, Kind, Options};
+use lock_s3::S3Backend;
 use object_store::ObjectStoreExt;
 use tokio::time::sleep;
 
-use crate::common::backend;
+use crate::common::{backend, config};
 use crate::support::{SECOND, assert_fails, claim, objects, remarks};
 use crate::{errors, records};
 
@@ -20,6 +21,24 @@ pub(crate) async fn the_servers_certificate_is_checked_and_its_region_is_followe
     try_lock(service.url() + "&region=eu-west-1").await.unwrap();
     try_lock(service.url() + "&region=eu-west-2").await.unwrap();
     assert_fails(try_lock(service.url_with("")).await, ErrorKind::Denied, "certificate");
+}
+
+pub(crate) async fn the_setters_replace_the_urls_tls_and_login() {
+    let certificate = Certificate::signed();
+    let service = Deployment::with_tls(Kind::S3, &certificate).await;
+    let address = service.addresses()[0];
+    let (key_id, secret) = MINIO_KEYS;
+    let with_setters = |scheme: &str, tls: Tls| {
+        let url = format!("s3://other:wrong@shop/ci?endpoint={scheme}://{address}&tls_verify=false");
+        S3Backend::new(config(&url).with_tls(tls).with_login(key_id, Password::Given(Secret::new(secret))))
+    };
+
+    let trusting = with_setters("https", Tls::new().with_ca(certificate.ca()));
+    claim("a").try_out(&trusting).await.unwrap();
+    let without_ca = with_setters("https", Tls::new());
+    assert_fails(claim("a").try_out(&without_ca).await, ErrorKind::Denied, "certificate");
+    let plaintext = with_setters("http", Tls::new());
+    assert_fails(claim("a").try_out(&plaintext).await, ErrorKind::InvalidConfig, "with_tls requires");
 }
 
 pub(crate) async fn more_than_a_page_of_locks_survives_a_restart_with_the_default_settings() {

@@ -27,6 +27,7 @@ fn main() -> ExitCode {
         credentials::the_environment_selects_the_service_that_issues_keys,
         credentials::expired_keys_are_replaced_and_a_failing_provider_is_transient,
         deployments::the_servers_certificate_is_checked_and_its_region_is_followed,
+        deployments::the_setters_replace_the_urls_tls_and_login,
         errors::a_missing_bucket_is_neither_a_free_lock_nor_a_watermark_of_0,
         errors::an_endpoint_with_the_bucket_gives_no_second_set_of_locks,
         errors::a_failed_read_is_never_a_free_lock,
