@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use hyper::body::{Body, Bytes};
 use hyper::{Request, Response};
-use lock_core::{Error, ErrorKind, LockUrl, Result, Settings};
+use lock_core::{Error, ErrorKind, LockUrl, Password, Result, Settings, Tls};
 use lock_net::http::Endpoint;
 use lock_net::{HAS_TLS, tls_settings};
 
-use crate::access::Source;
+use crate::access::{Security, Source};
 use crate::api::{ExternalClient, Transport};
 use crate::names::is_dns_label;
+
+/// Completes a sentence that starts with the name of a setter.
+const CLIENT_CONFLICT: &str = "and with_client cannot be combined; configure the application's client instead";
 
 /// The cluster and namespace of a [`KubernetesBackend`](crate::KubernetesBackend), and its options.
 #[derive(Clone, Debug)]
@@ -20,6 +23,8 @@ pub struct KubernetesConfig {
     pub(crate) transport: Transport,
     /// Whether the URL has credentials or an option for the built-in client.
     configures_client: bool,
+    /// The name of the last setter that has configured the built-in client.
+    last_setter: Option<&'static str>,
     pub(crate) clock_skew: Duration,
 }
 
@@ -39,7 +44,7 @@ impl KubernetesConfig {
         let source = source(url, &mut settings)?;
         let expected_server = settings.unlisted("expected_server").map(str::parse).transpose()?;
         let uses_proxy = settings.flag("proxy")?;
-        let has_credentials = matches!(source, Source::Pod { token: Some(_), .. });
+        let has_credentials = matches!(source, Source::Pod(Security { token: Some(_), .. }));
         let configures_client = has_credentials || url.options().any(|(name, _)| name != "clock_skew");
         let transport = Transport::BuiltIn { source: Box::new(source), expected_server, uses_proxy };
 
@@ -50,7 +55,50 @@ impl KubernetesConfig {
         settings.name_location("the NAMESPACE in kubernetes://NAMESPACE");
         settings.refuse_lock_delay("remove it: Kubernetes keeps its Leases across a restart")?;
         settings.finish()?;
-        Ok(Self { namespace, transport, configures_client, clock_skew })
+        Ok(Self { namespace, transport, configures_client, last_setter: None, clock_skew })
+    }
+
+    /// Requires TLS, and replaces all TLS options of the URL. If `tls` has no CA file and the URL has no `server`, the
+    /// client trusts the CA of the pod's service account.
+    ///
+    /// With a kubeconfig, a `server` with `http://`, or an earlier [`with_client`](Self::with_client), each call of the
+    /// backend fails with [`InvalidConfig`](ErrorKind::InvalidConfig).
+    ///
+    /// URL: the options `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
+    #[must_use]
+    pub fn with_tls(self, tls: Tls) -> Self {
+        self.apply_setter("with_tls", |security| security.tls = tls)
+    }
+
+    /// Authenticates with the bearer token `password`, instead of the token from the URL or of the pod.
+    ///
+    /// The token itself identifies the user, so `user` can be empty. It is neither sent nor compared with the token's
+    /// user, and causes no impersonation.
+    ///
+    /// With a kubeconfig, a `server` with `http://`, or an earlier [`with_client`](Self::with_client), each call of the
+    /// backend fails with [`InvalidConfig`](ErrorKind::InvalidConfig).
+    ///
+    /// URL: `:TOKEN@`, or the option `password_file`.
+    #[must_use]
+    pub fn with_login(self, user: impl Into<String>, password: Password) -> Self {
+        // The parameter gives this setter the same signature on every backend.
+        let _ = user;
+        self.apply_setter("with_login", |security| security.token = Some(password))
+    }
+
+    /// Applies `change` to the built-in client. A setter returns no error, so a conflict makes the transport invalid.
+    fn apply_setter(mut self, setter: &'static str, change: impl FnOnce(&mut Security)) -> Self {
+        self.last_setter = Some(setter);
+        let security = match &mut self.transport {
+            Transport::BuiltIn { source, .. } => source.security_mut(),
+            Transport::External(_) => Err(CLIENT_CONFLICT),
+            Transport::Invalid(_) => return self,
+        };
+        match security {
+            Ok(security) => change(security),
+            Err(conflict) => self.transport = Transport::Invalid(format!("{setter} {conflict}")),
+        }
+        self
     }
 
     /// Sends all requests with the application's own client, such as a `kube::Client` of any version.
@@ -78,7 +126,8 @@ impl KubernetesConfig {
     ///
     /// # Errors
     ///
-    /// [`InvalidConfig`](ErrorKind::InvalidConfig) if the URL has credentials, or another option than `clock_skew`.
+    /// [`InvalidConfig`](ErrorKind::InvalidConfig) if the URL has credentials or another option than `clock_skew`, or
+    /// after [`with_tls`](Self::with_tls) or [`with_login`](Self::with_login).
     pub fn with_client<C, Q, F, B, E>(
         self,
         client: C,
@@ -94,6 +143,9 @@ impl KubernetesConfig {
         if self.configures_client {
             let message = "the application's client selects the cluster and the credentials; remove them from the URL";
             return Err(Error::new(ErrorKind::InvalidConfig, message));
+        }
+        if let Some(setter) = self.last_setter {
+            return Err(Error::new(ErrorKind::InvalidConfig, format!("{setter} {CLIENT_CONFLICT}")));
         }
         let client = ExternalClient::new(move |request| send(client.clone(), request.map(Q::from)));
         Ok(Self { transport: Transport::External(client), ..self })
@@ -126,7 +178,69 @@ fn source(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Source> {
         Some(server) if needs_tls && !server.has_tls => {
             Err(settings.invalid("credentials and TLS options require a server with https://"))
         }
-        Some(server) => Ok(Source::Url { server, tls, token }),
-        None => Ok(Source::Pod { tls, token }),
+        Some(server) => Ok(Source::Url { server, security: Security { tls, token } }),
+        None => Ok(Source::Pod(Security { tls, token })),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use lock_core::Secret;
+
+    use super::*;
+
+    fn parse(url: &str) -> KubernetesConfig {
+        KubernetesConfig::from_url(&url.parse().unwrap()).unwrap()
+    }
+
+    fn set_tls(config: KubernetesConfig) -> KubernetesConfig {
+        config.with_tls(Tls::new())
+    }
+
+    fn set_login(config: KubernetesConfig) -> KubernetesConfig {
+        config.with_login("app", Password::Given(Secret::new("s3cret")))
+    }
+
+    fn set_client(config: KubernetesConfig) -> Result<KubernetesConfig> {
+        config.with_client((), |(), _: Request<Bytes>| async { io::Result::Ok(Response::new(String::new())) })
+    }
+
+    fn conflict(config: KubernetesConfig) -> String {
+        match config.transport {
+            Transport::Invalid(message) => message,
+            usable => panic!("{usable:?}"),
+        }
+    }
+
+    #[test]
+    fn the_setters_replace_the_urls_values_and_hide_the_token() {
+        for url in ["kubernetes://:old@shop?ca=/old", "kubernetes://:old@shop?ca=/old&server=https://host"] {
+            let config = set_login(set_tls(parse(url)));
+            assert!(!format!("{config:?}").contains("s3cret"));
+            let Transport::BuiltIn { mut source, .. } = config.transport else { panic!("{url}") };
+            let security = source.security_mut().unwrap();
+            assert_eq!(security.tls.ca(), None);
+            assert_eq!(security.token.as_ref().unwrap().read().unwrap().expose(), "s3cret");
+        }
+    }
+
+    #[test]
+    fn the_setters_conflict_with_a_kubeconfig_and_with_plaintext() {
+        for set in [set_tls, set_login] {
+            assert!(conflict(set(parse("kubernetes://shop?context=a"))).contains("kubeconfig"));
+            assert!(conflict(set(parse("kubernetes://shop?server=http://host"))).contains("https://"));
+        }
+    }
+
+    #[test]
+    fn the_setters_conflict_with_the_applications_client_in_either_order() {
+        for set in [set_tls, set_login] {
+            let error = set_client(set(parse("kubernetes://shop"))).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::InvalidConfig);
+            let with_client = set_client(parse("kubernetes://shop")).unwrap();
+            assert_eq!(conflict(set(with_client)), error.to_string());
+        }
     }
 }

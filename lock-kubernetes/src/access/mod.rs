@@ -6,4 +6,4 @@ mod plugin;
 mod source;
 
 pub(crate) use self::cluster_access::{Access, Authorization};
-pub(crate) use self::source::Source;
+pub(crate) use self::source::{Security, Source};

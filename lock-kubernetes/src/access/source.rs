@@ -14,14 +14,10 @@ const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 /// Where the cluster is configured. The URL alone selects it: a fallback to another cluster would give two holders.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
-    Pod {
-        tls: Tls,
-        token: Option<Password>,
-    },
+    Pod(Security),
     Url {
         server: Endpoint,
-        tls: Tls,
-        token: Option<Password>,
+        security: Security,
     },
     /// Without `files`, the environment selects them.
     Kubeconfig {
@@ -30,12 +26,28 @@ pub(crate) enum Source {
     },
 }
 
+/// The TLS settings and the bearer token, from the URL or the setters.
+#[derive(Clone, Debug)]
+pub(crate) struct Security {
+    pub(crate) tls: Tls,
+    pub(crate) token: Option<Password>,
+}
+
 impl Source {
+    /// Returns the values that a setter may replace. The error completes a sentence that starts with the setter's name.
+    pub(crate) fn security_mut(&mut self) -> Result<&mut Security, &'static str> {
+        match self {
+            Self::Kubeconfig { .. } => Err("cannot be combined with a kubeconfig; use server= in the URL instead"),
+            Self::Url { server, .. } if !server.has_tls => Err("requires a server with https://"),
+            Self::Url { security, .. } | Self::Pod(security) => Ok(security),
+        }
+    }
+
     /// Reads the current credentials. Later calls keep the kubeconfig files and the context of the first.
     pub(crate) async fn load(&mut self, programs: &Programs) -> Result<Access> {
         match self.clone() {
-            Self::Url { server, tls, token } => read(server, tls, token).await,
-            Self::Pod { tls, token } => {
+            Self::Url { server, security } => read(server, security.tls, security.token).await,
+            Self::Pod(Security { tls, token }) => {
                 let tls = if tls.ca().is_some() { tls } else { tls.with_ca(POD_CA) };
                 let token = token.unwrap_or_else(|| Password::InFile(POD_TOKEN.into()));
                 let access = read(pod_server()?, tls, Some(token)).await;
@@ -58,7 +70,7 @@ impl Source {
         let mut resolved = ResolvedOptions::default();
         match self {
             Self::Url { .. } => {}
-            Self::Pod { tls, token } => {
+            Self::Pod(Security { tls, token }) => {
                 resolved.for_lockctl.push(("server", server.to_string()));
                 if tls.ca().is_none() {
                     resolved.for_lockctl.push(("ca", POD_CA.to_owned()));

@@ -31,11 +31,14 @@ pub(crate) enum Transport {
         uses_proxy: Option<bool>,
     },
     External(ExternalClient),
+    /// A setter conflicts with the rest of the configuration. Every request fails with this message.
+    Invalid(String),
 }
 
 enum Sender {
     BuiltIn(Arc<Rotation<SessionSource>>),
     External(ExternalClient),
+    Invalid(String),
 }
 
 pub(crate) struct ApiClient {
@@ -58,6 +61,7 @@ impl ApiClient {
                 Sender::BuiltIn(Rotation::new(source, timeouts.clone()))
             }
             Transport::External(client) => Sender::External(client),
+            Transport::Invalid(message) => Sender::Invalid(message),
         };
         Self {
             sender,
@@ -103,6 +107,7 @@ impl ApiClient {
                 Ok(response.map(|body| body.map_err(failure).boxed_unsync()))
             }
             Sender::External(client) => client.open_stream(request, &self.timeouts).await,
+            Sender::Invalid(message) => Err(Error::new(ErrorKind::InvalidConfig, message.clone())),
         }
     }
 
@@ -146,13 +151,14 @@ impl ApiClient {
                 self.record_response("the API server", None);
                 Ok(response)
             }
+            Sender::Invalid(message) => Err(Error::new(ErrorKind::InvalidConfig, message.clone())),
         }
     }
 
     fn session(&self) -> Option<Arc<Session>> {
         match &self.sender {
             Sender::BuiltIn(rotation) => rotation.loaded(),
-            Sender::External(_) => None,
+            Sender::External(_) | Sender::Invalid(_) => None,
         }
     }
 

@@ -2,8 +2,8 @@ use std::fs;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use lock_core::ErrorKind::{Denied, InvalidConfig, Unavailable};
-use lock_core::{Backend, Extension};
-use lock_kubernetes::KubernetesBackend;
+use lock_core::{Backend, Extension, Password, Tls};
+use lock_kubernetes::{KubernetesBackend, KubernetesConfig};
 use lock_lab::{Relay, acquires};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -19,6 +19,26 @@ fn with_kubeconfig(namespace: &Namespace, edit: impl FnOnce(&mut Value)) -> Kube
     let file = cluster.file(&format!("{}.kubeconfig", namespace.name));
     fs::write(&file, config.to_string()).unwrap();
     backend(&format!("kubernetes://{}?kubeconfig={}", namespace.name, file.display()))
+}
+
+pub(crate) async fn the_setters_replace_the_urls_tls_and_login() {
+    let namespace = Namespace::new("setters").await;
+    let cluster = &namespace.cluster;
+    let with_setters = |url: &str, tls: Tls| {
+        let config = KubernetesConfig::from_url(&url.parse().unwrap()).unwrap();
+        let token = Password::InFile(cluster.file("setters.token"));
+        KubernetesBackend::new(config.with_tls(tls).with_login("unused", token))
+    };
+
+    let url = format!("kubernetes://:wrong@setters?server=https://{}&tls_verify=false", cluster.api_server.address());
+    let trusting = with_setters(&url, Tls::new().with_ca(cluster.file("ca.pem")));
+    acquires(&trusting, &mut claim("a")).await;
+    let without_ca = with_setters(&url, Tls::new());
+    assert_fails(without_ca.try_acquire(&claim("b")).await, Denied, "certificate");
+
+    let plaintext_url = format!("kubernetes://setters?server=http://{}", cluster.proxy.address());
+    let plaintext = with_setters(&plaintext_url, Tls::new());
+    assert_fails(plaintext.try_acquire(&claim("b")).await, InvalidConfig, "with_tls requires a server with https://");
 }
 
 pub(crate) async fn a_rotated_token_is_used_once_the_old_one_is_rejected() {

@@ -28,6 +28,7 @@ fn main() -> ExitCode {
         restart::holders_waiters_and_watches_survive_a_restart_of_the_api_server,
         client_go::there_is_one_leader_in_either_order,
         client_go::a_cleared_identity_frees_no_lock_and_is_restored,
+        credentials::the_setters_replace_the_urls_tls_and_login,
         credentials::a_rotated_token_is_used_once_the_old_one_is_rejected,
         credentials::a_kubeconfig_or_its_plugin_can_supply_a_certificate,
         credentials::a_client_stays_with_its_cluster_when_the_kubeconfig_changes,
