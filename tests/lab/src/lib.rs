@@ -15,18 +15,18 @@
 //!
 //! Servers and relays listen only on 127.0.0.1. The crate requires Linux, because it relies on `/proc`, `setpriv` and
 //! Linux's port binding rules.
-mod asking;
-mod background;
+mod assertions;
+mod background_runtime;
 mod certificates;
 mod control_plane;
 mod etcd;
 mod extra;
 mod heavy_cases;
 mod kubernetes;
-mod lifeline;
 mod listener;
 mod minio;
 mod mysql;
+mod parent_death;
 mod peer_network;
 mod port_translator;
 mod postgres;
@@ -45,10 +45,10 @@ mod tls_handshake;
 mod trials;
 mod twemproxy;
 mod wall_clocks;
-mod workers;
+mod worker_processes;
 mod zookeeper;
 
-pub use asking::{PATIENCE, USUAL_TTL, acquires, is_refused, refusal, soon};
+pub use assertions::{PATIENCE, USUAL_TTL, acquires, is_refused, refusal, soon};
 pub use certificates::write_certificates;
 #[doc(hidden)]
 pub use control_plane::ControlPlane;

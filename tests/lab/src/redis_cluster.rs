@@ -8,7 +8,7 @@ use lock_core::internal::lock;
 use tokio::task::JoinSet;
 
 use crate::redis::{self, redis};
-use crate::{Port, Server, ServerError, Setup, background, port_translator};
+use crate::{Port, Server, ServerError, Setup, background_runtime, port_translator};
 
 const SLOTS: usize = 16384;
 
@@ -97,7 +97,7 @@ impl RedisCluster {
     fn translate(&self, proxies: &[Port], targets: impl Iterator<Item = SocketAddr>, seeds: &[SocketAddr]) -> String {
         let ports = self.servers.iter().zip(seeds).map(|(server, seed)| (server.address().port(), seed.port()));
         let mut translators = lock(&self.translators);
-        let _runtime = background::runtime().enter();
+        let _runtime = background_runtime::runtime().enter();
         for (proxy, target) in proxies.iter().zip(targets) {
             let listener = proxy.listen().expect("failed to listen on a reserved port");
             translators.spawn(port_translator::serve(listener, target, ports.clone().collect()));

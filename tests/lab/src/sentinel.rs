@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::redis::{self, POLL_INTERVAL, redis};
-use crate::{Port, Probe, REDIS, Server, ServerError, Setup, background, port_translator};
+use crate::{Port, Probe, REDIS, Server, ServerError, Setup, background_runtime, port_translator};
 
 /// Returns the setup for a sentinel that monitors the service `main` at `primary`, with a quorum of 2.
 ///
@@ -95,7 +95,7 @@ impl SentinelGroup {
         let ports: Vec<_> =
             (0..3).map(|index| (self.servers[index].address().port(), addresses[index].port())).collect();
         let mut translators = lock(&self.translators);
-        let _runtime = background::runtime().enter();
+        let _runtime = background_runtime::runtime().enter();
         url(addresses[3..6].iter().map(|sentinel| {
             let port = Port::reserve().expect("failed to reserve a port");
             let listener = port.listen().expect("failed to listen on a reserved port");

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::server_directory::{Data, ServerDirectory};
-use crate::{Port, ServerError, Setup, lifeline, listener, workers};
+use crate::{Port, ServerError, Setup, listener, parent_death, worker_processes};
 
 /// How often a server is started again because somebody took its port. Its ports are reserved, so even once is rare.
 const TRIES: usize = 5;
@@ -157,7 +157,7 @@ impl Server {
             return Err(self.not_running());
         }
         if self.setup.has_workers {
-            workers::signal(process, signal);
+            worker_processes::signal(process, signal);
         }
         Ok(())
     }
@@ -297,7 +297,7 @@ impl Drop for Server {
 /// Starts the program in its directory.
 fn launch(setup: &Setup, directory: &ServerDirectory, data: Data) -> Result<Child, ServerError> {
     let program = setup.program.find()?;
-    let mut command = lifeline::bound(if setup.launcher.is_some() { Path::new("sh") } else { &program })?;
+    let mut command = parent_death::bound(if setup.launcher.is_some() { Path::new("sh") } else { &program })?;
     if let Some(launcher) = &setup.launcher {
         command.args(["-c", launcher]).arg(program);
     }
@@ -306,7 +306,7 @@ fn launch(setup: &Setup, directory: &ServerDirectory, data: Data) -> Result<Chil
     let (output, errors) = prepared.map_err(|source| system(setup, "prepare the directory of", source))?;
     command.args(&setup.args).envs(setup.env.iter().cloned());
     command.current_dir(directory.path()).stdout(output).stderr(errors);
-    lifeline::spawn(command).map_err(|source| system(setup, "start", source))
+    parent_death::spawn(command).map_err(|source| system(setup, "start", source))
 }
 
 fn system(setup: &Setup, task: &'static str, source: io::Error) -> ServerError {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::asking::soon;
+use crate::assertions::soon;
 
 /// Waits until the server at `address` presents a certificate in a TLS handshake. Requires the `openssl` program.
 ///
