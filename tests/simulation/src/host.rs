@@ -8,7 +8,7 @@ use lock_core::{Clock, LockClient, LockClientBuilder};
 use tokio::runtime::Handle;
 
 use crate::ledger::ClientRecord;
-use crate::observed::Observed;
+use crate::observed_backend::Observed;
 use crate::random::up_to;
 use crate::safety;
 use crate::services::{Network, Service};

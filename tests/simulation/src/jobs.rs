@@ -7,7 +7,7 @@ use lock_core::{Clock, Lease, Lock, PeriodicJob, Result};
 use tokio::time::{sleep, timeout};
 
 use crate::operation::Operation;
-use crate::periods;
+use crate::period_checks;
 use crate::random::up_to;
 use crate::scenario::Kind;
 
@@ -38,9 +38,9 @@ impl<'a> Job<'a> {
         let has_run = !op.world.ledger().operations[op.number].periods.is_empty();
         op.check(result.map(|result| result.is_ok()) == has_run.then_some(succeeds), "has a wrong result for its job");
         if !has_run {
-            periods::check_skip(op, period, ends_at - tolerance, ends_at);
+            period_checks::check_skip(op, period, ends_at - tolerance, ends_at);
         } else if succeeds && op.plan.kind == Kind::SucceedOncePer && !op.was_force_released() {
-            periods::check_once(op, period);
+            period_checks::check_once(op, period);
         }
         Ok(())
     }
@@ -66,15 +66,15 @@ impl<'a> Job<'a> {
             let period = self.period_in(Duration::ZERO);
             let start = self.op.world.now();
             sleep(self.time_left(period)).await;
-            periods::check_loop(self.op, period, start..self.op.world.now());
+            period_checks::check_loop(self.op, period, start..self.op.world.now());
         }
     }
 
     async fn work(&self, period: u64, lease: Arc<Lease>, succeeds: bool) -> Result<(), &'static str> {
         self.op.check(!self.time_left(period).is_zero(), "starts its job after the end of its period");
-        periods::check_start(self.op, period, &lease);
+        period_checks::check_start(self.op, period, &lease);
         if self.op.plan.kind == Kind::RunOncePer {
-            periods::check_once(self.op, period);
+            period_checks::check_once(self.op, period);
         }
         self.op.work(vec![lease]).await;
         if succeeds { Ok(()) } else { Err("the job has failed") }

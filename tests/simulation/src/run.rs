@@ -13,7 +13,7 @@ use tokio::time::{advance, sleep, timeout};
 use crate::host::Hosts;
 use crate::seed::Seed;
 use crate::world::World;
-use crate::{liveness, operator, orders, workload};
+use crate::{host_faults, liveness, migration, orders, workload};
 
 thread_local! {
     /// The world of the run on this thread.
@@ -54,9 +54,9 @@ async fn run_phases(world: Arc<World>) {
     let hosts = Rc::new(Hosts::new(&world));
     let monitor = spawn_local(monitor(Arc::clone(&world)));
     let mut tasks = start_tasks(&hosts, 3);
-    tasks.push(spawn_local(operator::inject_faults(Rc::clone(&hosts))));
+    tasks.push(spawn_local(host_faults::inject_faults(Rc::clone(&hosts))));
     if scenario.services.len() > 1 {
-        tasks.push(spawn_local(operator::migrate(Rc::clone(&hosts))));
+        tasks.push(spawn_local(migration::migrate(Rc::clone(&hosts))));
     }
     if let Some(interval) = scenario.order_interval {
         tasks.push(spawn_local(orders::arrive(Rc::clone(&hosts), interval)));

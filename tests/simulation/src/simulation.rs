@@ -5,27 +5,30 @@
 //! | --- | --- |
 //! | `search`, `run` | many seeds, and the phases of one |
 //! | `seed`, `families`, `scenario`, `faults`, `plan`, `random` | a seed's services, faults and operations |
-//! | `host`, `operator`, `workload`, `usage`, `jobs`, `orders`, `operation` | everything above the client |
-//! | `observed`, `services` | everything below it |
-//! | `safety`, `liveness`, `periods` | the checks |
+//! | `host`, `host_faults`, `migration` | the hosts, and what happens to them |
+//! | `workload`, `api_calls`, `jobs`, `orders`, `operation` | everything above the client |
+//! | `observed_backend`, `services` | everything below it |
+//! | `safety`, `liveness`, `period_checks` | the checks |
 //! | `world`, `ledger`, `load`, `trace` | the shared state of a run, what is true in it, and its events |
 //!
 //! A run is repeatable only if the core's order of events is. So the core uses only `biased` `select!`s, never acts in
 //! the order of a hash map or of owner IDs, and avoids tokio's `watch`, which wakes its receivers in random order.
 #![cfg(test)]
 
+mod api_calls;
 mod families;
 mod faults;
 mod host;
+mod host_faults;
 mod jobs;
 mod ledger;
 mod liveness;
 mod load;
-mod observed;
+mod migration;
+mod observed_backend;
 mod operation;
-mod operator;
 mod orders;
-mod periods;
+mod period_checks;
 mod plan;
 mod random;
 mod run;
@@ -35,7 +38,6 @@ mod search;
 mod seed;
 mod services;
 mod trace;
-mod usage;
 mod workload;
 mod world;
 

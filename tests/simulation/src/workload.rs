@@ -7,11 +7,11 @@ use std::task::Poll;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
+use crate::api_calls::perform;
 use crate::host::Hosts;
 use crate::operation::Operation;
 use crate::plan::{CROWD_SPEEDUP, Interruption, Plan};
 use crate::random::{chance, skewed};
-use crate::usage::perform;
 
 /// Runs `count` operations on `host`, one after another.
 pub(crate) async fn run_task(hosts: Rc<Hosts>, host: usize, count: usize) {

@@ -8,7 +8,7 @@ use lock_core::{
     Watching, async_trait,
 };
 
-use super::memory::{MemoryServer, ready};
+use super::memory_server::{MemoryServer, ready};
 use super::network::Network;
 use crate::faults::Fault;
 use crate::safety::Request;

@@ -1,20 +1,20 @@
 //! The two kinds of service. Each has a server that records in the ledger what it stores, and a client that reaches it
 //! over the `network`.
-mod memory;
 mod memory_client;
+mod memory_server;
 mod network;
-mod store;
 mod store_client;
+mod store_server;
 
 use std::sync::Arc;
 
 use lock_core::{Backend, LockName};
 use lock_record::RecordBackend;
 
-use self::memory::MemoryServer;
 use self::memory_client::MemoryClient;
-use self::store::StoreServer;
+use self::memory_server::MemoryServer;
 use self::store_client::StoreClient;
+use self::store_server::StoreServer;
 use crate::world::World;
 
 pub(crate) use self::network::Network;

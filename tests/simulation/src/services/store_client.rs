@@ -10,7 +10,7 @@ use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Store, St
 use tokio::time::timeout;
 
 use super::network::Network;
-use super::store::{Forced, StoreServer};
+use super::store_server::{Forced, StoreServer};
 
 tokio::task_local! {
     /// The argument of the current call of `force_release`. Its write looks like any other.

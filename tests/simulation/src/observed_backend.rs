@@ -12,7 +12,7 @@ use lock_core::{
 use tokio::time::timeout;
 
 use crate::faults::Fault;
-use crate::periods;
+use crate::period_checks;
 use crate::safety::{self, Request};
 use crate::services::{FORCE_RELEASE, Network, Service};
 
@@ -157,7 +157,7 @@ impl Backend for Observed {
             return self.backend.raise_watermark(name, to).await;
         }
         world.log(&[name.as_str()], format_args!("host {host}: raises {name} to {to} at service {service}"));
-        let raise = periods::record_raise(world, self.network.client, name, to);
+        let raise = period_checks::record_raise(world, self.network.client, name, to);
         let watermark = self.backend.raise_watermark(name, to).await?;
         world.ledger().raises[raise].confirmed_at = Some(world.now());
         Ok(watermark)
