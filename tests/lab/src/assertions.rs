@@ -18,7 +18,8 @@ pub const USUAL_TTL: Duration = Duration::from_secs(30);
 pub async fn acquires(backend: &dyn Backend, claim: &mut Claim) -> Grant {
     match backend.try_acquire(claim).await.expect("try_acquire failed") {
         Attempt::Granted(grant) => {
-            (claim.token, claim.place) = (Some(grant.token), grant.place.clone());
+            claim.token = Some(grant.token);
+            claim.place.clone_from(&grant.place);
             grant
         }
         Attempt::Contended(contention) => panic!("expected a grant for {claim:?}, got {contention:?}"),

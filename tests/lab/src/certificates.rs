@@ -13,18 +13,20 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 ///
 /// Returns an error if the certificates cannot be generated or written.
 pub fn write_certificates(directory: &Path) -> io::Result<()> {
+    let mut ca_params = CertificateParams::default();
+    ca_params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    // The CA needs a distinct name. Otherwise the certificate that it signs would appear to be self-signed.
+    ca_params.distinguished_name.push(DnType::CommonName, "the one to trust");
+    let ca_key = KeyPair::generate().map_err(io::Error::other)?;
+    let ca = CertifiedIssuer::self_signed(ca_params, ca_key).map_err(io::Error::other)?;
+
     let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    // A name of its own, or it would be taken for the certificate that it has signed.
-    params.distinguished_name.push(DnType::CommonName, "the one to trust");
-    let pair = || KeyPair::generate().map_err(io::Error::other);
-    let ca = CertifiedIssuer::self_signed(params, pair()?).map_err(io::Error::other)?;
-    let (mut params, key) = (CertificateParams::default(), pair()?);
     params.subject_alt_names = vec![SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST))];
+    let key = KeyPair::generate().map_err(io::Error::other)?;
     let certificate = params.signed_by(&key, &ca).map_err(io::Error::other)?;
+
     fs::write(directory.join("ca.key"), ca.key().serialize_pem())?;
-    for (file, text) in [("ca.pem", ca.pem()), ("cert.pem", certificate.pem()), ("key.pem", key.serialize_pem())] {
-        fs::write(directory.join(file), text)?;
-    }
-    Ok(())
+    fs::write(directory.join("ca.pem"), ca.pem())?;
+    fs::write(directory.join("cert.pem"), certificate.pem())?;
+    fs::write(directory.join("key.pem"), key.serialize_pem())
 }

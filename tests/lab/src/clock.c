@@ -1,5 +1,5 @@
-/* The wall clock of the process that loads this is ahead by the seconds that stand in a file: an int64_t in the byte order of
- * the machine. Other clocks are left alone. */
+/* A library for LD_PRELOAD that shifts a process's wall clock. The file named by LOCK_LAB_CLOCK holds the offset in
+ * seconds, as an int64_t in native byte order. Other clocks are unaffected. */
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdint.h>

@@ -18,9 +18,9 @@ pub const ETCD: Program = Program { name: "etcd", package: "etcd-server" };
 pub fn etcd<const SERVERS: usize>(clients: [Port; SERVERS], peers: [Port; SERVERS]) -> [Setup; SERVERS] {
     let peer_urls = peers.each_ref().map(|port| format!("http://{}", port.address()));
     let cluster = peer_urls.iter().map(|url| format!("{url}={url}")).collect::<Vec<_>>().join(",");
-    let mut others = peers.into_iter().zip(peer_urls);
+    let mut peers_with_urls = peers.into_iter().zip(peer_urls);
     clients.map(|client| {
-        let (peer, peer_url) = others.next().expect("there are as many");
+        let (peer, peer_url) = peers_with_urls.next().expect("each member has a peer port");
         let url = format!("http://{}", client.address());
         Setup::new(ETCD, client)
             .with_port(peer)
@@ -28,7 +28,7 @@ pub fn etcd<const SERVERS: usize>(clients: [Port; SERVERS], peers: [Port; SERVER
             .with_args(["--listen-client-urls", &url, "--advertise-client-urls", &url])
             .with_args(["--listen-peer-urls", &peer_url, "--initial-advertise-peer-urls", &peer_url])
             .with_args(["--initial-cluster", &cluster, "--initial-cluster-token", &cluster])
-            // It listens before it has a leader.
+            // A member listens before the cluster has a leader.
             .with_probe(Probe::new("GET /health HTTP/1.0\r\n\r\n", "\"health\":\"true\""))
     })
 }

@@ -68,6 +68,9 @@ impl Extra {
             Self::TOPOLOGIES,
         ];
         let group = groups.into_iter().find(|group| name.starts_with(&group.tag("")))?;
-        (!Self::enabled()).then(|| format!("run scripts/test --full {}", group.0))
+        if Self::enabled() {
+            return None;
+        }
+        Some(format!("run scripts/test --full {}", group.0))
     }
 }

@@ -20,9 +20,13 @@ const HEAVY_GROUPS: [&str; 11] = [
 /// Restarts this program with arguments that skip the busiest groups of the conformance suite, unless it has them. The
 /// suite takes filters only from the command line.
 pub fn skip_heavy_cases() {
-    if !env::args().any(|argument| argument == HEAVY_GROUPS[0]) {
-        let program = env::current_exe().expect("cannot find this program");
-        let skips = HEAVY_GROUPS.into_iter().flat_map(|group| ["--skip", group]);
-        panic!("{}", Command::new(program).args(env::args().skip(1)).args(skips).exec());
+    let has_restarted = env::args().any(|argument| argument == HEAVY_GROUPS[0]);
+    if has_restarted {
+        return;
     }
+    let program = env::current_exe().expect("cannot find this program");
+    let skips = HEAVY_GROUPS.into_iter().flat_map(|group| ["--skip", group]);
+    // `exec` returns only if it fails.
+    let error = Command::new(program).args(env::args().skip(1)).args(skips).exec();
+    panic!("cannot restart this program: {error}");
 }

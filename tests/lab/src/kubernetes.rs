@@ -46,7 +46,8 @@ impl Kubernetes {
         Self::start_with(|setup| setup).await
     }
 
-    /// Also changes the setup of the API server. The proxy accepts any certificate that this gives it.
+    /// Like [`start`](Self::start), but applies `change` to the API server's setup. The proxy does not verify the API
+    /// server's certificate, so `change` may replace it.
     #[doc(hidden)]
     pub async fn start_with(change: impl Fn(Setup) -> Setup) -> Result<Self, ServerError> {
         let files = write_files()?;
@@ -71,8 +72,10 @@ impl Kubernetes {
         wait_until_ready(&self.proxy).await
     }
 
-    /// Returns a path beside the administrator's `kubeconfig`, whose context is `prod`, and the files of
-    /// [`write_certificates`]. The server accepts their certificate from a client.
+    /// Returns the path of the file `name` in the credentials directory.
+    ///
+    /// The directory holds the administrator's `kubeconfig`, whose context is `prod`, and the files of
+    /// [`write_certificates`]. The server accepts `cert.pem` as a client certificate.
     pub fn file(&self, name: &str) -> PathBuf {
         self.files.path().join(name)
     }
@@ -105,7 +108,7 @@ impl Kubernetes {
         command.args(args.split(' ')).arg("--request-timeout=60s").env("KUBECONFIG", self.file("kubeconfig"));
         command.env("KUBECACHEDIR", self.file("cache")).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("cannot run kubectl");
-        child.stdin.take().expect("it is piped").write_all(input.as_bytes()).expect("kubectl has exited");
+        child.stdin.take().expect("stdin is piped").write_all(input.as_bytes()).expect("kubectl has exited");
         let output = child.wait_with_output().expect("cannot wait for kubectl");
         assert!(output.status.success(), "kubectl {args} failed");
         String::from_utf8_lossy(&output.stdout).into_owned()
@@ -131,8 +134,10 @@ impl Kubernetes {
             stream.read_to_string(&mut response).await
         };
         soon(exchange).await.expect("the request failed");
-        let (head, body) = response.split_once("\r\n\r\n").expect("the response has no head");
-        (head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("it has no status"), body.to_owned())
+
+        let (head, response_body) = response.split_once("\r\n\r\n").expect("the response has no head");
+        let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
+        (status.expect("the response has no status"), response_body.to_owned())
     }
 }
 

@@ -11,10 +11,11 @@ pub const MINIO_KEYS: (&str, &str) = ("administrator", "secret-of-the-lab");
 /// Returns the setup for an S3 server with one drive and the empty bucket `shop`. It does not check for updates.
 pub fn minio(port: Port) -> Setup {
     let address = format!("--address={}", port.address());
+    let (access_key, secret_key) = MINIO_KEYS;
     Setup::new(MINIO, port)
         .with_args(["server", &address, "--certs-dir=certs", "data"])
-        .with_env("MINIO_ROOT_USER", MINIO_KEYS.0)
-        .with_env("MINIO_ROOT_PASSWORD", MINIO_KEYS.1)
+        .with_env("MINIO_ROOT_USER", access_key)
+        .with_env("MINIO_ROOT_PASSWORD", secret_key)
         .with_env("MINIO_BROWSER", "off")
         .with_env("MINIO_UPDATE", "off")
         // A directory is a bucket, but a plain file in it is not an object.
@@ -24,5 +25,6 @@ pub fn minio(port: Port) -> Setup {
 
 /// Returns the administrator's lock URL for a prefix in the bucket of [`minio()`], which it reaches at `address`.
 pub fn minio_url(address: SocketAddr, prefix: &str) -> String {
-    format!("s3://{}:{}@shop/{prefix}?endpoint=http://{address}", MINIO_KEYS.0, MINIO_KEYS.1)
+    let (access_key, secret_key) = MINIO_KEYS;
+    format!("s3://{access_key}:{secret_key}@shop/{prefix}?endpoint=http://{address}")
 }

@@ -8,6 +8,8 @@ use crate::{Port, Probe, Program, Setup};
 /// The MariaDB server.
 pub const MARIADB: Program = Program { name: "/usr/sbin/mariadbd", package: "mariadb-server-core" };
 
+/// Initializes the data directory if there is none, and executes the server. `$0` is the path of MariaDB.
+///
 /// The initialization takes seconds, so its result is cached for each user and each installation. A server deletes the
 /// temporary files of others when it starts, so each has its own directory.
 const LAUNCH: &str = r#"
@@ -36,9 +38,9 @@ const LAUNCH: &str = r#"
 /// It has the default settings except for a smaller redo log, the empty database `shop`, the user `root` without a
 /// password, and the Unix socket `mysql.sock` in its directory.
 pub fn mysql(port: Port) -> Setup {
-    let args = ["port", "server-id"].map(|option| format!("--{option}={}", port.number()));
+    let number = port.number();
     let mut setup = Setup::new(MARIADB, port)
-        .with_args(args)
+        .with_args([format!("--port={number}"), format!("--server-id={number}")])
         .with_args(["--bind-address=127.0.0.1"])
         .with_file("init.sql", "SET sql_log_bin = 0;\nCREATE DATABASE IF NOT EXISTS shop;\n")
         // The greeting names an authentication method.

@@ -13,6 +13,24 @@ use tokio::task::JoinSet;
 
 use crate::{Port, Server, ServerError, Setup, etcd, zookeeper};
 
+/// The SOCKS5 response that selects the method "no authentication".
+const SOCKS_NO_AUTHENTICATION: [u8; 2] = [5, 0];
+
+/// The SOCKS5 response "succeeded", with the bound address 0.0.0.0:0.
+const SOCKS_CONNECTED: [u8; 10] = [5, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+
+/// The SOCKS5 address type of a domain name, which is preceded by its length.
+const SOCKS_DOMAIN_NAME: u8 = 3;
+
+const IPV4_ADDRESS_LENGTH: u8 = 4;
+
+/// An address at which a server accepts connections from the other servers.
+#[derive(Clone, Copy)]
+struct Peer {
+    server: usize,
+    address: SocketAddr,
+}
+
 /// The network among three etcd members or ZooKeeper servers, from which one can be partitioned.
 ///
 /// It runs as tasks on the runtime that created it. Dropping it closes its connections.
@@ -32,7 +50,7 @@ impl PeerNetwork {
     ///
     /// Returns the same errors as [`Server::start`].
     pub async fn etcd(customize: impl Fn(Setup, usize) -> Setup) -> Result<(Self, [Server; 3]), ServerError> {
-        let peers = ports()?;
+        let peers = reserve_ports()?;
         let network = Self::new(&[&peers])?;
         // Go bypasses the proxy for loopback addresses. The proxy ignores the name.
         let urls = peers.each_ref().map(|port| format!("http://peer.invalid:{}", port.number()));
@@ -59,8 +77,8 @@ impl PeerNetwork {
     ///
     /// Returns the same errors as [`Server::start`].
     pub async fn zookeeper(customize: impl Fn(Setup, usize) -> Setup) -> Result<(Self, [Server; 3]), ServerError> {
-        let peers = ports()?;
-        let elections = ports()?;
+        let peers = reserve_ports()?;
+        let elections = reserve_ports()?;
         let network = Self::new(&[&peers, &elections])?;
         let servers = Server::start_together(|clients| {
             let setups = zookeeper(clients, peers.clone(), elections.clone());
@@ -76,8 +94,14 @@ impl PeerNetwork {
 
     /// Each element of `peer_ports` has one port of each server.
     fn new(peer_ports: &[&[Port; 3]]) -> Result<Self, ServerError> {
-        let peers = Vec::from_iter(peer_ports.iter().flat_map(|ports| ports.iter().map(Port::address).enumerate()));
-        let proxies = ports()?;
+        let mut peers = Vec::new();
+        for one_per_server in peer_ports {
+            for (server, port) in one_per_server.iter().enumerate() {
+                peers.push(Peer { server, address: port.address() });
+            }
+        }
+
+        let proxies = reserve_ports()?;
         let partitioned = watch::Sender::new(None);
         let mut accepting = JoinSet::new();
         for (from, port) in proxies.iter().enumerate() {
@@ -87,6 +111,7 @@ impl PeerNetwork {
             accepting.spawn(async move {
                 let mut connections = JoinSet::new();
                 while let Ok((client, _)) = listener.accept().await {
+                    // Reap the connections that have closed.
                     while connections.try_join_next().is_some() {}
                     connections.spawn(proxy(client, from, peers.clone(), partitioned.clone()));
                 }
@@ -106,7 +131,7 @@ impl PeerNetwork {
     }
 }
 
-fn ports() -> Result<[Port; 3], ServerError> {
+fn reserve_ports() -> Result<[Port; 3], ServerError> {
     let reserve = || Port::reserve().map_err(no_port);
     Ok([reserve()?, reserve()?, reserve()?])
 }
@@ -115,32 +140,45 @@ fn no_port(source: io::Error) -> ServerError {
     ServerError::System { program: "a server", task: "find a port for", source }
 }
 
+/// Performs the SOCKS5 handshake up to the client's request, and returns the requested port.
+async fn read_socks_request(client: &mut TcpStream) -> io::Result<u16> {
+    let [_version, method_count] = client.read_u16().await?.to_be_bytes();
+    skip_bytes(client, method_count).await?;
+    client.write_all(&SOCKS_NO_AUTHENTICATION).await?;
+
+    let [_version, _command, _reserved, address_type] = client.read_u32().await?.to_be_bytes();
+    let address_length = if address_type == SOCKS_DOMAIN_NAME { client.read_u8().await? } else { IPV4_ADDRESS_LENGTH };
+    skip_bytes(client, address_length).await?;
+    client.read_u16().await
+}
+
+async fn skip_bytes(client: &mut TcpStream, count: u8) -> io::Result<()> {
+    client.read_exact(&mut vec![0; count.into()]).await.map(drop)
+}
+
 /// Serves one connection of the server `from`, as in RFC 1928. The port alone selects the peer.
 async fn proxy(
     mut client: TcpStream,
     from: usize,
-    peers: Vec<(usize, SocketAddr)>,
+    peers: Vec<Peer>,
     mut partitioned: watch::Receiver<Option<usize>>,
 ) -> io::Result<()> {
     client.set_nodelay(true)?;
-    let [_version, methods] = client.read_u16().await?.to_be_bytes();
-    client.read_exact(&mut vec![0; methods.into()]).await?;
-    client.write_all(&[5, 0]).await?;
-    let [_version, _command, _, address_type] = client.read_u32().await?.to_be_bytes();
-    let length = if address_type == 3 { client.read_u8().await? } else { 4 };
-    client.read_exact(&mut vec![0; length.into()]).await?;
-    let port = client.read_u16().await?;
-    let (to, address) = peers.into_iter().find(|(_, address)| address.port() == port).expect("a peer's port");
+    let port = read_socks_request(&mut client).await?;
+    let target = peers.into_iter().find(|peer| peer.address.port() == port).expect("servers connect only to peers");
 
     let mut forward = pin!(async {
-        let mut peer = TcpStream::connect(address).await?;
+        let mut peer = TcpStream::connect(target.address).await?;
         peer.set_nodelay(true)?;
-        client.write_all(&[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]).await?;
+        client.write_all(&SOCKS_CONNECTED).await?;
         copy_bidirectional(&mut client, &mut peer).await.map(drop)
     });
-    let is_blocked = |server: &Option<usize>| (*server == Some(from)) != (*server == Some(to));
     loop {
-        let may_forward = !is_blocked(&partitioned.borrow_and_update());
+        let may_forward = match *partitioned.borrow_and_update() {
+            // A partitioned server reaches only itself.
+            Some(server) if server == from || server == target.server => from == target.server,
+            _ => true,
+        };
         tokio::select! {
             result = &mut forward, if may_forward => return result,
             changed = partitioned.changed() => changed.map_err(io::Error::other)?,

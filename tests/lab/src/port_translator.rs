@@ -3,61 +3,94 @@ use std::io;
 use std::net::SocketAddr;
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-/// Serves connections until it is aborted. `ports` has pairs of a reported port and its replacement.
-pub(crate) async fn serve(listener: TcpListener, server: SocketAddr, ports: Vec<(u16, u16)>) {
+/// A port that a server reports, and the port that the client sees instead.
+#[derive(Clone, Copy)]
+pub(crate) struct PortMapping {
+    pub(crate) reported: u16,
+    pub(crate) replacement: u16,
+}
+
+/// Serves connections until the task is aborted.
+pub(crate) async fn serve(listener: TcpListener, server: SocketAddr, ports: Vec<PortMapping>) {
     let mut connections = JoinSet::new();
     while let Ok((client, _)) = listener.accept().await {
+        // Reap the connections that have closed.
         while connections.try_join_next().is_some() {}
         connections.spawn(translate(client, server, ports.clone()));
     }
 }
 
-async fn translate(mut client: TcpStream, server: SocketAddr, ports: Vec<(u16, u16)>) -> io::Result<()> {
+async fn translate(mut client: TcpStream, server: SocketAddr, ports: Vec<PortMapping>) -> io::Result<()> {
     let mut server = TcpStream::connect(server).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let (mut requests, mut to_client) = client.split();
+    let (mut requests, to_client) = client.split();
     let (responses, mut to_server) = server.split();
-    let replacement = |text: &[u8]| {
-        let pair = ports.iter().find(|(port, _)| format!("{port}\r\n").as_bytes() == text);
-        pair.map(|(_, port)| port.to_string())
-    };
-    let respond = async {
-        let mut responses = BufReader::new(responses);
-        let mut output = Vec::new();
-        let mut follows_host = false;
-        loop {
-            let mut line = String::new();
-            if responses.read_line(&mut line).await? == 0 {
-                return Ok(());
-            }
-            let length = line.strip_prefix(['$', '=']).and_then(|length| length.trim_end().parse::<usize>().ok());
-            let mut value = vec![0; length.map_or(0, |length| length + 2)];
-            responses.read_exact(&mut value).await?;
-            if line.starts_with("-MOVED ") || line.starts_with("-ASK ") {
-                let start = line.rfind(':').map_or(0, |colon| colon + 1);
-                if let Some(port) = replacement(&line.as_bytes()[start..]) {
-                    line.replace_range(start.., &format!("{port}\r\n"));
-                }
-            }
-            // A sentinel sends a port as a bulk string, and a node as an integer after the host.
-            let integer = line.strip_prefix(':').filter(|_| follows_host);
-            match (replacement(&value), integer.and_then(|integer| replacement(integer.as_bytes()))) {
-                (Some(port), _) => output.extend(format!("${}\r\n{port}\r\n", port.len()).as_bytes()),
-                (_, Some(port)) => output.extend(format!(":{port}\r\n").as_bytes()),
-                _ => output.extend([line.as_bytes(), &value].concat()),
-            }
-            follows_host = value == b"127.0.0.1\r\n";
-            if responses.buffer().is_empty() {
-                to_client.write_all(&std::mem::take(&mut output)).await?;
-            }
-        }
-    };
     tokio::select! {
         result = copy(&mut requests, &mut to_server) => result.map(drop),
-        result = respond => result,
+        result = forward_responses(responses, to_client, &ports) => result,
     }
+}
+
+/// Forwards RESP responses, and replaces the ports in them.
+async fn forward_responses(
+    responses: ReadHalf<'_>,
+    mut to_client: WriteHalf<'_>,
+    ports: &[PortMapping],
+) -> io::Result<()> {
+    let mut responses = BufReader::new(responses);
+    let mut output = Vec::new();
+    let mut follows_host = false;
+    loop {
+        let mut line = String::new();
+        if responses.read_line(&mut line).await? == 0 {
+            return Ok(());
+        }
+        let mut payload = vec![0; payload_length(&line).unwrap_or(0)];
+        responses.read_exact(&mut payload).await?;
+
+        if let Some(port) = replacement(ports, &payload) {
+            // A sentinel sends a port as a bulk string.
+            output.extend(format!("${}\r\n{port}\r\n", port.len()).as_bytes());
+        } else {
+            // A cluster node sends a port at the end of a redirect, or as an integer after the host.
+            let is_redirect = line.starts_with("-MOVED ") || line.starts_with("-ASK ");
+            let is_integer = line.starts_with(':');
+            if is_redirect || (is_integer && follows_host) {
+                replace_port_after_colon(&mut line, ports);
+            }
+            output.extend(line.as_bytes());
+            output.extend(&payload);
+        }
+        follows_host = payload == b"127.0.0.1\r\n";
+
+        if responses.buffer().is_empty() {
+            to_client.write_all(&output).await?;
+            output.clear();
+        }
+    }
+}
+
+/// Returns how many bytes follow `line`, if it is the header of a bulk string or a verbatim string.
+fn payload_length(line: &str) -> Option<usize> {
+    let length: usize = line.strip_prefix(['$', '='])?.trim_end().parse().ok()?;
+    Some(length + "\r\n".len())
+}
+
+fn replace_port_after_colon(line: &mut String, ports: &[PortMapping]) {
+    if let Some((start, reported)) = line.rsplit_once(':')
+        && let Some(port) = replacement(ports, reported.as_bytes())
+    {
+        *line = format!("{start}:{port}\r\n");
+    }
+}
+
+/// Returns the replacement for `text`, if that is a reported port followed by a line ending.
+fn replacement(ports: &[PortMapping], text: &[u8]) -> Option<String> {
+    let mapping = ports.iter().find(|mapping| format!("{}\r\n", mapping.reported).as_bytes() == text)?;
+    Some(mapping.replacement.to_string())
 }

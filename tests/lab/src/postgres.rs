@@ -14,7 +14,8 @@ pub const PGPOOL: Program = Program { name: "/usr/sbin/pgpool", package: "pgpool
 /// The PostgreSQL server.
 pub const POSTGRES: Program = Program { name: "postgres", package: "postgresql" };
 
-/// PostgreSQL and PgBouncer refuse to run as root. A change of the user clears the signal that ends them with the test.
+/// Sets `$user` to a command prefix that drops root's privileges, because PostgreSQL and PgBouncer refuse to run as
+/// root. Changing the user clears the parent-death signal, so the prefix requests that signal again.
 const AS_ORDINARY_USER: &str = r#"
     user=
     if [ "$(id -u)" -eq 0 ]; then
@@ -113,8 +114,10 @@ pub fn pgpool(port: Port, primary: SocketAddr, standby: SocketAddr) -> Setup {
         port.number(),
     );
     for (index, server) in [primary, standby].into_iter().enumerate() {
-        let (host, port) = (server.ip(), server.port());
+        let host = server.ip();
+        let port = server.port();
         settings += &format!("backend_hostname{index} = '{host}'\nbackend_port{index} = {port}\n");
+        // The primary gets the weight 0, so all reads go to the standby.
         settings += &format!("backend_weight{index} = {index}\n");
     }
     let mut setup = Setup::new(PGPOOL, port)
@@ -129,10 +132,14 @@ pub fn pgpool(port: Port, primary: SocketAddr, standby: SocketAddr) -> Setup {
 /// Returns a `psql` command that connects to the server at `address` as the superuser, prints only values, and stops
 /// at the first error.
 pub fn psql(address: SocketAddr) -> Command {
-    let server = POSTGRES.find().ok().and_then(|server| server.canonicalize().ok());
-    let mut psql = Command::new(server.map_or_else(|| PathBuf::from("psql"), |server| server.with_file_name("psql")));
+    let mut psql = Command::new(psql_beside_server().unwrap_or_else(|| PathBuf::from("psql")));
     psql.args(["-XAtq", "-v", "ON_ERROR_STOP=1", &format!("postgres://postgres@{address}/postgres")]);
     psql
+}
+
+fn psql_beside_server() -> Option<PathBuf> {
+    let server = POSTGRES.find().ok()?.canonicalize().ok()?;
+    Some(server.with_file_name("psql"))
 }
 
 /// Sends a startup message. A server that accepts connections responds with an authentication message.
@@ -143,6 +150,7 @@ fn probe() -> Probe {
 /// Removes the System V segment that a killed server leaves behind. The kernel allows only 4096 of them.
 fn remove_shared_memory(directory: &Path) {
     let lock_file = fs::read_to_string(directory.join("data/postmaster.pid")).unwrap_or_default();
+    // The seventh line holds the segment's key and ID.
     if let Some(id) = lock_file.lines().nth(6).and_then(|line| line.split_whitespace().nth(1)) {
         let _ = Command::new("ipcrm").args(["-m", id]).output();
     }

@@ -6,9 +6,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long to wait for an answer before asking again. A server that is ready is faster. One that isn't is asked until
-/// its setup's patience ends.
-const ANSWER: Duration = Duration::from_secs(5);
+/// How long a probe waits for a response. A ready server is faster, and any other is probed again until its startup
+/// timeout expires.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A TCP readiness check, such as a Redis `PING`, a ZooKeeper four-letter command or an HTTP `GET`.
 ///
@@ -17,14 +17,14 @@ const ANSWER: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug)]
 pub struct Probe {
     request: String,
-    answer: String,
+    expected: String,
 }
 
 impl Probe {
     /// Creates a probe that sends `request` verbatim, including any line endings, and expects the response to contain
     /// `answer`.
     pub fn new(request: impl Into<String>, answer: impl Into<String>) -> Self {
-        Self { request: request.into(), answer: answer.into() }
+        Self { request: request.into(), expected: answer.into() }
     }
 
     /// Returns `true` if the server at `address` sends the expected response within 5 s.
@@ -33,15 +33,17 @@ impl Probe {
     ///
     /// Dropping the future closes the connection.
     pub async fn succeeds(&self, address: SocketAddr) -> bool {
-        matches!(timeout(ANSWER, self.ask(address)).await, Ok(Ok(true)))
+        let Ok(result) = timeout(RESPONSE_TIMEOUT, self.exchange(address)).await else { return false };
+        result.unwrap_or(false)
     }
 
-    async fn ask(&self, address: SocketAddr) -> io::Result<bool> {
+    /// Sends the request, and returns whether the expected text arrives before the server closes the connection.
+    async fn exchange(&self, address: SocketAddr) -> io::Result<bool> {
         let mut server = TcpStream::connect(address).await?;
         server.write_all(self.request.as_bytes()).await?;
-        let mut answer = Vec::new();
-        while !String::from_utf8_lossy(&answer).contains(&self.answer) {
-            if server.read_buf(&mut answer).await? == 0 {
+        let mut response = Vec::new();
+        while !String::from_utf8_lossy(&response).contains(&self.expected) {
+            if server.read_buf(&mut response).await? == 0 {
                 return Ok(false);
             }
         }
@@ -55,19 +57,24 @@ mod tests {
 
     use super::*;
 
-    /// Whether a probe for "ready" succeeds with a server that says this, piece by piece, and then closes or falls
-    /// silent.
-    async fn succeeds_with(pieces: &'static [&str], closes: bool) -> bool {
+    /// What the server does with the connection after its response.
+    enum Then {
+        Close,
+        KeepOpen,
+    }
+
+    /// Returns whether a probe for "ready" succeeds against a server that sends `pieces` one by one.
+    async fn succeeds_with(pieces: &'static [&str], then: Then) -> bool {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let serving = tokio::spawn(async move {
-            let mut client = listener.accept().await.unwrap().0;
+            let (mut client, _) = listener.accept().await.unwrap();
             client.read_exact(&mut [0; 5]).await.unwrap();
             for piece in pieces {
                 client.write_all(piece.as_bytes()).await.unwrap();
                 tokio::task::yield_now().await;
             }
-            if !closes {
+            if matches!(then, Then::KeepOpen) {
                 std::future::pending::<()>().await;
             }
         });
@@ -78,16 +85,16 @@ mod tests {
 
     #[tokio::test]
     async fn an_answer_may_come_in_pieces() {
-        assert!(succeeds_with(&["HTTP/1.0 200\r\n\r\n", "it is re", "ady"], false).await);
+        assert!(succeeds_with(&["HTTP/1.0 200\r\n\r\n", "it is re", "ady"], Then::KeepOpen).await);
     }
 
     #[tokio::test]
     async fn another_answer_is_no_success() {
-        assert!(!succeeds_with(&["still loading\r\n"], true).await);
+        assert!(!succeeds_with(&["still loading\r\n"], Then::Close).await);
     }
 
     #[tokio::test(start_paused = true)]
     async fn silence_is_no_success() {
-        assert!(!succeeds_with(&["still loading\r\n"], false).await);
+        assert!(!succeeds_with(&["still loading\r\n"], Then::KeepOpen).await);
     }
 }

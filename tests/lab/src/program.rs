@@ -1,5 +1,5 @@
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use crate::ServerError;
@@ -20,13 +20,10 @@ impl Program {
     ///
     /// Returns [`ServerError::Missing`] if the program is not installed.
     pub fn find(&self) -> Result<PathBuf, ServerError> {
-        let executable = |path: &PathBuf| {
-            path.metadata().is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
-        };
-        let places = env::var_os("PATH").unwrap_or_default();
-        // An absolute path stays what it is when it is joined to another one.
-        let found =
-            env::split_paths(&places).chain(postgres_directories()).map(|place| place.join(self.name)).find(executable);
+        let search_path = env::var_os("PATH").unwrap_or_default();
+        let directories = env::split_paths(&search_path).chain(postgres_directories());
+        // `join` ignores the directory if the name is an absolute path.
+        let found = directories.map(|directory| directory.join(self.name)).find(|path| is_executable(path));
         found.ok_or(ServerError::Missing { program: self.name, package: self.package })
     }
 
@@ -36,14 +33,22 @@ impl Program {
     /// of going unnoticed.
     pub fn reason_to_skip(&self) -> Option<String> {
         let in_ci = env::var("CI").is_ok_and(|ci| !matches!(ci.as_str(), "" | "0" | "false"));
-        self.find().err().filter(|_| !in_ci).map(|missing| missing.to_string())
+        if in_ci {
+            return None;
+        }
+        self.find().err().map(|missing| missing.to_string())
     }
 }
 
+fn is_executable(path: &Path) -> bool {
+    path.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.permissions().mode() & 0o111 != 0)
+}
+
 /// Returns the directory of each installed PostgreSQL, newest first. Debian does not add them to `PATH`.
-fn postgres_directories() -> impl Iterator<Item = PathBuf> {
-    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-    let mut directories = Vec::from_iter(versions.map(|version| version.path().join("bin")));
+fn postgres_directories() -> Vec<PathBuf> {
+    let Ok(versions) = fs::read_dir("/usr/lib/postgresql") else { return Vec::new() };
+    let mut directories = Vec::from_iter(versions.flatten().map(|version| version.path().join("bin")));
     directories.sort();
-    directories.into_iter().rev()
+    directories.reverse();
+    directories
 }

@@ -1,5 +1,6 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{fs, io};
 
 /// Installs a Python package and its dependencies from PyPI, and returns the directory to use as `PYTHONPATH`.
 ///
@@ -9,31 +10,32 @@ use std::process::Command;
 ///
 /// Returns a skip reason if the installation fails, for example because Python or PyPI is unavailable.
 pub fn python_package(package: &str, version: &str, place: impl AsRef<Path>) -> Result<PathBuf, String> {
-    let (place, name) = (place.as_ref(), format!("{package}-{version}"));
-    let kept = place.join(&name);
-    if !kept.exists() {
-        let failed =
-            |why: &dyn std::fmt::Display| format!("cannot install {package} {version} with python3 and pip: {why}");
-        // Another test may be getting it too. Only a whole package gets the name.
-        let new = tempfile::tempdir_in(place).map_err(|error| failed(&error))?;
-        let mut pip = Command::new("python3");
-        pip.args([
-            "-m",
-            "pip",
-            "install",
-            "--quiet",
-            "--disable-pip-version-check",
-            "--root-user-action=ignore",
-            "--target",
-        ]);
-        let got = pip.arg(new.path()).arg(format!("{package}=={version}")).status().map_err(|error| failed(&error))?;
-        if !got.success() {
-            return Err(failed(&got));
-        }
-        let moved = std::fs::rename(new.path(), &kept);
-        if !kept.exists() {
-            moved.map_err(|error| failed(&error))?;
-        }
+    let cache = place.as_ref();
+    let directory = cache.join(format!("{package}-{version}"));
+    if !directory.exists() {
+        install(&format!("{package}=={version}"), cache, &directory)
+            .map_err(|error| format!("cannot install {package} {version} with python3 and pip: {error}"))?;
     }
-    Ok(kept)
+    Ok(directory)
+}
+
+/// Installs into a temporary directory in `cache`, and renames that to `destination`, so that a concurrent test never
+/// sees a partial installation.
+fn install(requirement: &str, cache: &Path, destination: &Path) -> io::Result<()> {
+    let staging = tempfile::tempdir_in(cache)?;
+    let status = Command::new("python3")
+        .args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--root-user-action=ignore"])
+        .arg("--target")
+        .arg(staging.path())
+        .arg(requirement)
+        .status()?;
+    if !status.success() {
+        return Err(io::Error::other(status.to_string()));
+    }
+
+    match fs::rename(staging.path(), destination) {
+        // Another test has installed the package in the meantime.
+        Err(_) if destination.exists() => Ok(()),
+        result => result,
+    }
 }

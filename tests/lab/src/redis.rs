@@ -20,13 +20,14 @@ pub fn redis(port: Port) -> Setup {
     let number = port.number().to_string();
     Setup::new(REDIS, port)
         .with_args(["--port", &number, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"])
-        // While it loads its data the answer to PING is an error.
+        // A server that is still loading its data responds to PING with an error.
         .with_probe(Probe::new("PING\r\nQUIT\r\n", "+PONG"))
 }
 
 /// Sends an inline command other than `PING`, and returns the raw RESP2 response.
 pub(crate) async fn command(server: &Server, command: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(server.address()).await?;
+    // The response to PING marks the end of the command's response.
     stream.write_all(format!("{command}\r\nPING\r\n").as_bytes()).await?;
     let mut response = Vec::new();
     loop {

@@ -7,6 +7,7 @@ use futures_util::future::try_join_all;
 use lock_core::internal::lock;
 use tokio::task::JoinSet;
 
+use crate::port_translator::PortMapping;
 use crate::redis::{self, redis};
 use crate::{Port, Server, ServerError, Setup, background_runtime, port_translator};
 
@@ -39,17 +40,18 @@ impl RedisCluster {
         replicas: usize,
         customize: impl Fn(Setup, usize) -> Setup,
     ) -> Result<Self, ServerError> {
-        let ports = (0..primaries * (1 + replicas)).map(|_| Port::reserve_pair(BUS_OFFSET));
-        let no_port = |source| ServerError::System { program: "a cluster node", task: "find ports for", source };
-        let ports = ports.collect::<io::Result<Vec<_>>>().map_err(no_port)?;
+        let node_count = primaries * (1 + replicas);
+        let ports = (0..node_count).map(|_| NodePorts::reserve()).collect::<Result<Vec<_>, _>>()?;
         let setup = |index: usize| {
-            let (port, bus) = ports[index].clone();
-            let setup = redis(port).with_port(bus).with_file("nodes.conf", nodes(&ports, primaries, index));
-            let setup = setup.with_args(["--cluster-enabled", "yes", "--cluster-node-timeout", "600000"]);
-            // The first ping gives a replica something to acknowledge.
-            customize(setup.with_args(["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1"]), index)
+            let setup = redis(ports[index].client.clone())
+                .with_port(ports[index].bus.clone())
+                .with_file("nodes.conf", nodes_conf(&ports, primaries, index))
+                .with_args(["--cluster-enabled", "yes", "--cluster-node-timeout", "600000"])
+                // The first ping gives a replica something to acknowledge.
+                .with_args(["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1"]);
+            customize(setup, index)
         };
-        let servers = try_join_all((0..ports.len()).map(|index| Server::start(move |_| setup(index)))).await?;
+        let servers = try_join_all((0..node_count).map(|index| Server::start(move |_| setup(index)))).await?;
         let cluster = Self { servers, translators: Mutex::default() };
         for primary in 0..primaries {
             cluster.wait_for_primary(primary, replicas).await;
@@ -95,12 +97,15 @@ impl RedisCluster {
 
     /// Forwards `proxies` to `targets`, and makes the nodes appear to be at `seeds`. Returns the URL of the seeds.
     fn translate(&self, proxies: &[Port], targets: impl Iterator<Item = SocketAddr>, seeds: &[SocketAddr]) -> String {
-        let ports = self.servers.iter().zip(seeds).map(|(server, seed)| (server.address().port(), seed.port()));
+        let mut ports = Vec::new();
+        for (server, seed) in self.servers.iter().zip(seeds) {
+            ports.push(PortMapping { reported: server.address().port(), replacement: seed.port() });
+        }
         let mut translators = lock(&self.translators);
         let _runtime = background_runtime::runtime().enter();
         for (proxy, target) in proxies.iter().zip(targets) {
             let listener = proxy.listen().expect("failed to listen on a reserved port");
-            translators.spawn(port_translator::serve(listener, target, ports.clone().collect()));
+            translators.spawn(port_translator::serve(listener, target, ports.clone()));
         }
         url(seeds.iter().copied())
     }
@@ -138,6 +143,7 @@ impl RedisCluster {
         let request = format!("CLUSTER GETKEYSINSLOT {slot} 100");
         loop {
             let response = redis::wait_until(&self.servers[from], &request, |keys| keys.starts_with('*')).await;
+            // After the array's header, each key takes two lines: its length and its name.
             let keys = Vec::from_iter(response.lines().skip(2).step_by(2).map(|key| format!("{key:?}")));
             if keys.is_empty() {
                 return;
@@ -155,30 +161,47 @@ impl RedisCluster {
     }
 
     async fn set_slot(&self, node: usize, slot: u16, state: &str, other: usize) {
-        let command = format!("CLUSTER SETSLOT {slot} {state} {}", id(self.servers[other].address()));
+        let command = format!("CLUSTER SETSLOT {slot} {state} {}", node_id(self.servers[other].address()));
         self.wait_until(node, &command, |response| response.starts_with("+OK")).await;
     }
 }
 
-fn id(node: SocketAddr) -> String {
+struct NodePorts {
+    client: Port,
+    bus: Port,
+}
+
+impl NodePorts {
+    fn reserve() -> Result<Self, ServerError> {
+        match Port::reserve_pair(BUS_OFFSET) {
+            Ok((client, bus)) => Ok(Self { client, bus }),
+            Err(source) => Err(ServerError::System { program: "a cluster node", task: "find ports for", source }),
+        }
+    }
+}
+
+/// Derives a node's ID, which has 40 digits, from its port.
+fn node_id(node: SocketAddr) -> String {
     format!("{:040}", node.port())
 }
 
 /// Returns the `nodes.conf` of the node `own`. Starting with it saves seconds of discovery.
-fn nodes(ports: &[(Port, Port)], primaries: usize, own: usize) -> String {
+fn nodes_conf(ports: &[NodePorts], primaries: usize, own: usize) -> String {
     let mut nodes = String::new();
-    for (node, (port, bus)) in ports.iter().enumerate() {
+    for (node, NodePorts { client, bus }) in ports.iter().enumerate() {
         let shard = node % primaries;
         let myself = if node == own { "myself," } else { "" };
-        let (role, slots) = match node == shard {
-            true => (
-                "master -".to_owned(),
-                format!(" {}-{}", SLOTS * shard / primaries, SLOTS * (shard + 1) / primaries - 1),
-            ),
-            false => (format!("slave {}", id(ports[shard].0.address())), String::new()),
-        };
-        let address = format!("{}@{}", port.address(), bus.number());
-        let _ = writeln!(nodes, "{} {address} {myself}{role} 0 0 {} connected{slots}", id(port.address()), shard + 1);
+        let epoch = shard + 1;
+        let address = client.address();
+        let _ = write!(nodes, "{} {address}@{} {myself}", node_id(address), bus.number());
+        if node < primaries {
+            let first_slot = SLOTS * shard / primaries;
+            let last_slot = SLOTS * (shard + 1) / primaries - 1;
+            let _ = writeln!(nodes, "master - 0 0 {epoch} connected {first_slot}-{last_slot}");
+        } else {
+            let primary = node_id(ports[shard].client.address());
+            let _ = writeln!(nodes, "slave {primary} 0 0 {epoch} connected");
+        }
     }
     format!("{nodes}vars currentEpoch {primaries} lastVoteEpoch 0\n")
 }

@@ -23,13 +23,17 @@ pub fn seaweedfs(ports: [Port; 8]) -> Setup {
         .with_args(["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock", "-s3.config=s3.json"])
         .with_file("s3.json", IDENTITIES)
         .with_probe(Probe::new("GET / HTTP/1.0\r\n\r\n", "ListAllMyBucketsResult"));
-    for (part, [http, grpc]) in ["s3", "master", "volume", "filer"].into_iter().zip(numbers.as_chunks().0) {
+
+    // Each part needs an HTTP port and a gRPC port.
+    let (port_pairs, _) = numbers.as_chunks::<2>();
+    for (part, [http, grpc]) in ["s3", "master", "volume", "filer"].into_iter().zip(port_pairs) {
         setup = setup
             .with_args([format!("-{part}.port={http}"), format!("-{part}.port.grpc={grpc}")])
             .with_file(SOCKETS, format!("/tmp/seaweedfs-{part}-grpc-{grpc}.sock\n"));
     }
     setup.cleanup = Some(remove_sockets);
-    others.into_iter().fold(setup, Setup::with_port)
+    setup.ports.extend(others);
+    setup
 }
 
 fn remove_sockets(directory: &Path) {

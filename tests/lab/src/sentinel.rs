@@ -1,5 +1,6 @@
 use std::io;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -7,8 +8,17 @@ use lock_core::internal::lock;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::port_translator::PortMapping;
 use crate::redis::{self, POLL_INTERVAL, redis};
 use crate::{Port, Probe, REDIS, Server, ServerError, Setup, background_runtime, port_translator};
+
+// The indexes of a group's servers.
+const DATA_SERVERS: Range<usize> = 0..3;
+const SENTINELS: Range<usize> = 3..6;
+const FIRST_PRIMARY: usize = DATA_SERVERS.start;
+const FIRST_SENTINEL: usize = SENTINELS.start;
+
+const REPLICA_COUNT: usize = 2;
 
 /// Returns the setup for a sentinel that monitors the service `main` at `primary`, with a quorum of 2.
 ///
@@ -46,18 +56,19 @@ impl SentinelGroup {
     /// Returns the same errors as [`Server::start`].
     pub async fn start(down_after: Duration, customize: impl Fn(Setup, usize) -> Setup) -> Result<Self, ServerError> {
         let data = Server::start_together(|ports: [Port; 3]| {
-            let primary = ports[0].number().to_string();
+            let primary = ports[FIRST_PRIMARY].number().to_string();
             std::array::from_fn::<_, 3, _>(|index| {
-                let setup = redis(ports[index].clone()).with_args(["--repl-diskless-sync-delay", "0"]);
-                customize(
-                    if index == 0 { setup } else { setup.with_args(["--replicaof", "127.0.0.1", &primary]) },
-                    index,
-                )
+                let mut setup = redis(ports[index].clone()).with_args(["--repl-diskless-sync-delay", "0"]);
+                if index != FIRST_PRIMARY {
+                    setup = setup.with_args(["--replicaof", "127.0.0.1", &primary]);
+                }
+                customize(setup, index)
             })
         });
         let mut group = Self { servers: data.await?.into(), translators: Mutex::default() };
-        group.wait_for_replicas(0, 2).await;
-        let primary = group.servers[0].address();
+        group.wait_for_replicas(FIRST_PRIMARY, REPLICA_COUNT).await;
+
+        let primary = group.servers[FIRST_PRIMARY].address();
         let sentinels = Server::start_together(|ports: [Port; 3]| {
             std::array::from_fn::<_, 3, _>(|index| {
                 redis_sentinel(ports[index].clone(), primary)
@@ -65,9 +76,11 @@ impl SentinelGroup {
             })
         });
         group.servers.extend(sentinels.await?);
+
         let is_connected = |response: &str| !response.contains("disconnected");
-        let are_replicating = |replicas: &str| is_connected(replicas) && replicas.matches("\nok\r").count() == 2;
-        for sentinel in 3..6 {
+        let are_replicating =
+            |replicas: &str| is_connected(replicas) && replicas.matches("\nok\r").count() == REPLICA_COUNT;
+        for sentinel in SENTINELS {
             group.wait_until(sentinel, "SENTINEL REPLICAS main", are_replicating).await;
             group.wait_until(sentinel, "SENTINEL SENTINELS main", is_connected).await;
             group.wait_until(sentinel, "SENTINEL MASTER main", is_connected).await;
@@ -82,7 +95,7 @@ impl SentinelGroup {
 
     /// Returns the lock URL of the service.
     pub fn url(&self) -> String {
-        url(self.servers[3..].iter().map(Server::address))
+        url(self.servers[SENTINELS].iter().map(Server::address))
     }
 
     /// Returns the lock URL for a client that reaches the six servers only at `addresses`, such as those of relays. In
@@ -92,16 +105,21 @@ impl SentinelGroup {
     ///
     /// Panics if no port is available, or if there are fewer than six addresses.
     pub fn url_via(&self, addresses: &[SocketAddr]) -> String {
-        let ports: Vec<_> =
-            (0..3).map(|index| (self.servers[index].address().port(), addresses[index].port())).collect();
+        let mut ports = Vec::new();
+        for (server, address) in self.servers[DATA_SERVERS].iter().zip(addresses) {
+            ports.push(PortMapping { reported: server.address().port(), replacement: address.port() });
+        }
+
         let mut translators = lock(&self.translators);
         let _runtime = background_runtime::runtime().enter();
-        url(addresses[3..6].iter().map(|sentinel| {
+        let mut proxies = Vec::new();
+        for sentinel in &addresses[SENTINELS] {
             let port = Port::reserve().expect("failed to reserve a port");
             let listener = port.listen().expect("failed to listen on a reserved port");
             translators.spawn(port_translator::serve(listener, *sentinel, ports.clone()));
-            port.address()
-        }))
+            proxies.push(port.address());
+        }
+        url(proxies.into_iter())
     }
 
     /// Sends an inline command other than `PING` to a server, and returns the raw RESP2 response.
@@ -126,8 +144,8 @@ impl SentinelGroup {
     /// Starts a planned failover with `SENTINEL FAILOVER` on the first sentinel, and waits until a replica of the
     /// server `old` has been promoted. The sentinels take up to a second longer to name it.
     pub async fn begin_failover(&self, old: usize) {
-        self.wait_until(3, "SENTINEL FAILOVER main", |response| response.starts_with("+OK")).await;
-        for server in (0..3).filter(|server| *server != old).cycle() {
+        self.wait_until(FIRST_SENTINEL, "SENTINEL FAILOVER main", |response| response.starts_with("+OK")).await;
+        for server in DATA_SERVERS.filter(|server| *server != old).cycle() {
             if self.command(server, "ROLE").await.is_ok_and(|role| role.contains("master")) {
                 return;
             }
@@ -138,11 +156,13 @@ impl SentinelGroup {
     /// Waits until the first sentinel names a primary other than the server `old`, and returns its index.
     pub async fn wait_for_failover(&self, old: usize) -> usize {
         loop {
-            let address = self.command(3, "SENTINEL GET-MASTER-ADDR-BY-NAME main").await.unwrap_or_default();
-            let is_named =
-                |server: &usize| address.contains(&format!("\n{}\r", self.servers[*server].address().port()));
-            if let Some(primary) = (0..3).find(is_named).filter(|primary| *primary != old) {
-                return primary;
+            let address =
+                self.command(FIRST_SENTINEL, "SENTINEL GET-MASTER-ADDR-BY-NAME main").await.unwrap_or_default();
+            for server in DATA_SERVERS {
+                let port = self.servers[server].address().port();
+                if server != old && address.contains(&format!("\n{port}\r")) {
+                    return server;
+                }
             }
             sleep(POLL_INTERVAL).await;
         }

@@ -14,11 +14,11 @@ use tokio::time::{sleep, timeout};
 use crate::server_directory::{Data, ServerDirectory};
 use crate::{Port, ServerError, Setup, listener, parent_death, worker_processes};
 
-/// How often a server is started again because somebody took its port. Its ports are reserved, so even once is rare.
-const TRIES: usize = 5;
+/// How many times to try to start a server whose port another process takes. Ports are reserved, so retries are rare.
+const MAX_START_ATTEMPTS: usize = 5;
 
 /// How often to check whether a server is ready.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A server running as a child process, with dedicated ports and a temporary directory.
 ///
@@ -85,30 +85,30 @@ impl Server {
     pub async fn start_together<const PORTS: usize, const SERVERS: usize>(
         describe: impl Fn([Port; PORTS]) -> [Setup; SERVERS],
     ) -> Result<[Self; SERVERS], ServerError> {
-        let mut tries = 0;
+        let mut attempts = 0;
         loop {
-            tries += 1;
+            attempts += 1;
             let mut reserved = Vec::with_capacity(PORTS);
             for _ in 0..PORTS {
                 let no_port = |source| ServerError::System { program: "a server", task: "find a port for", source };
                 reserved.push(Port::reserve().map_err(no_port)?);
             }
-            let ports = reserved.try_into().expect("as many as the array has");
-            match Self::all_ready(describe(ports)).await {
-                Err(ServerError::PortTaken { .. }) if tries < TRIES => {}
+            let ports = reserved.try_into().expect("the loop reserved PORTS ports");
+            match Self::start_all(describe(ports)).await {
+                Err(ServerError::PortTaken { .. }) if attempts < MAX_START_ATTEMPTS => {}
                 result => return result,
             }
         }
     }
 
-    async fn all_ready<const SERVERS: usize>(setups: [Setup; SERVERS]) -> Result<[Self; SERVERS], ServerError> {
+    async fn start_all<const SERVERS: usize>(setups: [Setup; SERVERS]) -> Result<[Self; SERVERS], ServerError> {
         let mut servers = Vec::with_capacity(SERVERS);
         for setup in setups {
             servers.push(Self::spawn(setup)?);
         }
-        // At the same time, since one may wait for the others, and has to end when they can't be started.
-        try_join_all(servers.iter().map(Self::ready)).await?;
-        Ok(servers.try_into().expect("as many as the array has"))
+        // Wait concurrently: a server may not become ready without the others, so any failure must end the wait.
+        try_join_all(servers.iter().map(Self::wait_until_ready)).await?;
+        Ok(servers.try_into().expect("each setup has a server"))
     }
 
     /// Returns the address that clients connect to.
@@ -144,16 +144,16 @@ impl Server {
     /// - [`ServerError::NotRunning`] if the server has exited.
     /// - [`ServerError::System`] if a system call fails.
     pub fn stop(&self) -> Result<(), ServerError> {
-        // Kept locked: if another thread continued it in between, it would never be seen to stop.
+        // Hold the mutex throughout. If another thread resumed the server, the wait for it to stop would never end.
         self.stop_and_signal_workers(&mut lock(&self.child), Signal::STOP)
     }
 
     fn stop_and_signal_workers(&self, child: &mut Child, signal: Signal) -> Result<(), ServerError> {
         let process = self.signal(child, Signal::STOP)?;
-        // This only looks. If the child ends first, its status is left for its handle.
-        let looking = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-        let seen = waitid(WaitId::Pid(process), looking).map_err(|error| self.error("wait for", error.into()))?;
-        if !seen.is_some_and(|status| status.stopped()) {
+        // `NOWAIT` does not reap the child: if it exits first, `Child` can still collect its status.
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        let change = waitid(WaitId::Pid(process), options).map_err(|error| self.error("wait for", error.into()))?;
+        if !change.is_some_and(|status| status.stopped()) {
             return Err(self.not_running());
         }
         if self.setup.has_workers {
@@ -183,7 +183,7 @@ impl Server {
     ///
     /// Returns [`ServerError::System`] if a system call fails.
     pub fn kill(&self) -> Result<(), ServerError> {
-        self.end(&mut lock(&self.child)).map_err(|source| self.error("kill", source))
+        self.kill_and_reap(&mut lock(&self.child)).map_err(|source| self.error("kill", source))
     }
 
     /// Restarts the server on the same ports and waits until it is ready. A running server is killed first.
@@ -199,63 +199,84 @@ impl Server {
     pub async fn restart(&self, data: Data) -> Result<(), ServerError> {
         {
             let mut child = lock(&self.child);
-            self.end(&mut child).map_err(|source| self.error("kill", source))?;
+            self.kill_and_reap(&mut child).map_err(|source| self.error("kill", source))?;
             *child = launch(&self.setup, &self.directory, data)?;
         }
-        self.ready().await
+        self.wait_until_ready().await
     }
 
     fn spawn(setup: Setup) -> Result<Self, ServerError> {
-        let directory = ServerDirectory::new().map_err(|source| system(&setup, "create a directory for", source))?;
+        let directory =
+            ServerDirectory::new().map_err(|source| system_error(&setup, "create a directory for", source))?;
         let child = Mutex::new(launch(&setup, &directory, Data::Lost)?);
         Ok(Self { setup, directory, child })
     }
 
-    /// Waits until the server is ready.
-    async fn ready(&self) -> Result<(), ServerError> {
-        let patience = self.setup.patience;
-        let ready = async {
-            // ZooKeeper never responds on a connection that it accepts too early.
-            let mut limit = Duration::from_millis(500);
-            while !timeout(limit, self.is_ready()).await.inspect_err(|_| limit *= 2).unwrap_or(Ok(false))? {
-                sleep(POLL).await;
-            }
-            Ok(())
-        };
-        timeout(patience, ready).await.unwrap_or_else(|_| {
-            let (program, port, said) = (self.setup.program.name, self.address().port(), self.directory.said());
-            Err(ServerError::NotReady { program, port, listens: listener::is(self.process_id(), port), patience, said })
+    /// Waits until the server is ready, for at most its startup timeout.
+    async fn wait_until_ready(&self) -> Result<(), ServerError> {
+        if let Ok(result) = timeout(self.setup.startup_timeout, self.poll_until_ready()).await {
+            return result;
+        }
+        let port = self.address().port();
+        Err(ServerError::NotReady {
+            program: self.setup.program.name,
+            port,
+            said: self.directory.last_lines(),
+            listens: listener::is_listening(self.process_id(), port),
+            patience: self.setup.startup_timeout,
         })
+    }
+
+    async fn poll_until_ready(&self) -> Result<(), ServerError> {
+        // Each check has a timeout, because ZooKeeper never responds on a connection that it accepts too early.
+        let mut check_timeout = Duration::from_millis(500);
+        loop {
+            match timeout(check_timeout, self.is_ready()).await {
+                Ok(is_ready) => {
+                    if is_ready? {
+                        return Ok(());
+                    }
+                }
+                Err(_elapsed) => check_timeout *= 2,
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     async fn is_ready(&self) -> Result<bool, ServerError> {
         let program = self.setup.program.name;
-        let somebody = TcpStream::connect(self.address()).await.is_ok();
-        let itself = somebody && listener::is(self.process_id(), self.address().port());
-        // Checked last, since a server that has ended does not listen any more.
+        let port_is_open = TcpStream::connect(self.address()).await.is_ok();
+        let owns_port = port_is_open && listener::is_listening(self.process_id(), self.address().port());
+
+        // Check for an exit after the port. A server that has just exited would otherwise seem to have lost its port.
         if let Some(status) = self.status(&mut lock(&self.child))? {
             let is_taken = |port: &&Port| port.listen().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
             return Err(match self.setup.ports.iter().find(is_taken) {
                 Some(port) => ServerError::PortTaken { program, port: port.number() },
-                None => ServerError::Ended { program, status, said: self.directory.said() },
+                None => ServerError::Ended { program, status, said: self.directory.last_lines() },
             });
         }
-        match (somebody, itself, &self.setup.probe) {
-            (false, ..) => Ok(false),
-            (true, false, _) => Err(ServerError::PortTaken { program, port: self.address().port() }),
-            (true, true, None) => Ok(true),
-            // A server that is about to end may refuse or reset. The next look shows that it has ended.
-            (true, true, Some(probe)) => Ok(probe.succeeds(self.address()).await),
+
+        if !port_is_open {
+            return Ok(false);
+        }
+        if !owns_port {
+            return Err(ServerError::PortTaken { program, port: self.address().port() });
+        }
+        match &self.setup.probe {
+            None => Ok(true),
+            // A server that is about to exit may refuse or reset the connection. The next check reports the exit.
+            Some(probe) => Ok(probe.succeeds(self.address()).await),
         }
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status, or `None` if the server is still running.
     fn status(&self, child: &mut Child) -> Result<Option<ExitStatus>, ServerError> {
         child.try_wait().map_err(|source| self.error("check the status of", source))
     }
 
     fn signal(&self, child: &mut Child, signal: Signal) -> Result<Pid, ServerError> {
-        // Until its status is taken, which needs the child, nobody else gets this id.
+        // The process ID cannot be reused until the child is reaped, and no other thread can reap the borrowed `child`.
         if self.status(child)?.is_some() {
             return Err(self.not_running());
         }
@@ -265,14 +286,14 @@ impl Server {
     }
 
     /// Kills the server and reaps it.
-    fn end(&self, child: &mut Child) -> io::Result<()> {
+    fn kill_and_reap(&self, child: &mut Child) -> io::Result<()> {
         let was_running = child.try_wait()?.is_none();
         if self.setup.has_workers {
             let _ = self.stop_and_signal_workers(child, Signal::KILL);
         }
         child.kill()?;
         child.wait()?;
-        if let Some(cleanup) = self.setup.cleanup.filter(|_| was_running) {
+        if was_running && let Some(cleanup) = self.setup.cleanup {
             cleanup(&self.directory());
         }
         Ok(())
@@ -283,32 +304,35 @@ impl Server {
     }
 
     fn error(&self, task: &'static str, source: io::Error) -> ServerError {
-        system(&self.setup, task, source)
+        system_error(&self.setup, task, source)
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // There is nobody to report an error to, and the kernel ends it with this process at the latest.
-        let _ = self.end(&mut lock(&self.child));
+        // An error cannot be reported here. At the latest, the kernel kills the server when this process exits.
+        let _ = self.kill_and_reap(&mut lock(&self.child));
     }
 }
 
 /// Starts the program in its directory.
 fn launch(setup: &Setup, directory: &ServerDirectory, data: Data) -> Result<Child, ServerError> {
     let program = setup.program.find()?;
-    let mut command = parent_death::bound(if setup.launcher.is_some() { Path::new("sh") } else { &program })?;
+    let mut command = parent_death::command(if setup.launcher.is_some() { Path::new("sh") } else { &program })?;
     if let Some(launcher) = &setup.launcher {
         command.args(["-c", launcher]).arg(program);
     }
+
     let files = if setup.keeps_files && data == Data::Kept { &[] } else { setup.files.as_slice() };
-    let prepared = directory.prepare(data, files).and_then(|output| Ok((output.try_clone()?, output)));
-    let (output, errors) = prepared.map_err(|source| system(setup, "prepare the directory of", source))?;
+    let prepare_error = |source| system_error(setup, "prepare the directory of", source);
+    let stderr = directory.prepare(data, files).map_err(prepare_error)?;
+    let stdout = stderr.try_clone().map_err(prepare_error)?;
+
     command.args(&setup.args).envs(setup.env.iter().cloned());
-    command.current_dir(directory.path()).stdout(output).stderr(errors);
-    parent_death::spawn(command).map_err(|source| system(setup, "start", source))
+    command.current_dir(directory.path()).stdout(stdout).stderr(stderr);
+    parent_death::spawn(command).map_err(|source| system_error(setup, "start", source))
 }
 
-fn system(setup: &Setup, task: &'static str, source: io::Error) -> ServerError {
+fn system_error(setup: &Setup, task: &'static str, source: io::Error) -> ServerError {
     ServerError::System { program: setup.program.name, task, source }
 }

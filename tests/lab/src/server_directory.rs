@@ -17,29 +17,28 @@ pub enum Data {
     Lost,
 }
 
-/// How much of a server's output an error shows.
-const LINES: usize = 20;
+/// How many of the last lines of a server's output an error shows.
+const TAIL_LINES: usize = 20;
 
-/// How much of it is read for that.
-const BYTES: u64 = 8 * 1024;
+/// How many bytes are read from the end of the output to find those lines.
+const TAIL_BYTES: u64 = 8 * 1024;
 
-/// Files here are in memory. While something else keeps the disk busy, a server that writes there may give no answer
-/// for seconds, and a test would blame the lock.
-const MEMORY: &str = "/dev/shm";
+/// An in-memory file system. On a busy disk, a server can be unresponsive for seconds, which fails tests spuriously.
+const TMPFS: &str = "/dev/shm";
 
-/// How many bytes have to be free there: etcd takes 64 MB for each server, and many tests run at once.
-const ROOM: u64 = 4 << 30;
+/// The free space that [`TMPFS`] needs: each etcd server allocates 64 MB, and many tests run concurrently.
+const MIN_FREE_BYTES: u64 = 4 << 30;
 
-/// Where a server runs: its directory, and beside it what it has written to its output.
+/// A temporary directory that holds a server's working directory and its output file.
 #[derive(Debug)]
 pub(crate) struct ServerDirectory(TempDir);
 
 impl ServerDirectory {
     pub(crate) fn new() -> io::Result<Self> {
-        let has_room = statvfs(MEMORY).is_ok_and(|memory| memory.f_bavail * memory.f_frsize >= ROOM);
-        // A TMPDIR that somebody has set comes first.
-        let place = if has_room && env::var_os("TMPDIR").is_none() { PathBuf::from(MEMORY) } else { env::temp_dir() };
-        tempfile::Builder::new().prefix("lock-lab-").tempdir_in(place).map(Self)
+        let has_space = statvfs(TMPFS).is_ok_and(|stats| stats.f_bavail * stats.f_frsize >= MIN_FREE_BYTES);
+        // An explicit TMPDIR takes precedence.
+        let parent = if has_space && env::var_os("TMPDIR").is_none() { PathBuf::from(TMPFS) } else { env::temp_dir() };
+        tempfile::Builder::new().prefix("lock-lab-").tempdir_in(parent).map(Self)
     }
 
     /// The directory that the server runs in.
@@ -56,34 +55,36 @@ impl ServerDirectory {
         fs::create_dir_all(&directory)?;
         for (path, content) in files {
             let path = directory.join(path);
-            path.parent().map_or(Ok(()), fs::create_dir_all)?;
+            if let Some(parent) = path.parent() {
+                fs::create_dir_all(parent)?;
+            }
             fs::write(path, content)?;
         }
-        File::options().append(true).create(true).open(self.log())
+        File::options().append(true).create(true).open(self.output_path())
     }
 
-    /// All that the server has written.
+    /// Returns everything that the server has written to stdout and stderr.
     pub(crate) fn output(&self) -> io::Result<String> {
-        fs::read(self.log()).map(|output| String::from_utf8_lossy(&output).into_owned())
+        fs::read(self.output_path()).map(|output| String::from_utf8_lossy(&output).into_owned())
     }
 
-    /// The end of that, or nothing if it can't be read, since there is another error to report.
-    pub(crate) fn said(&self) -> Said {
-        let end = end_of(&self.log()).unwrap_or_default();
-        let lines: Vec<_> = end.lines().map(str::to_owned).collect();
-        Said(lines[lines.len().saturating_sub(LINES)..].to_vec())
+    /// Returns the last lines of the output. A read error is ignored, because the caller is reporting another error.
+    pub(crate) fn last_lines(&self) -> Said {
+        let tail = read_tail(&self.output_path()).unwrap_or_default();
+        let lines: Vec<_> = tail.lines().map(str::to_owned).collect();
+        Said(lines[lines.len().saturating_sub(TAIL_LINES)..].to_vec())
     }
 
-    fn log(&self) -> PathBuf {
+    fn output_path(&self) -> PathBuf {
         self.0.path().join("output")
     }
 }
 
-fn end_of(path: &Path) -> io::Result<String> {
+fn read_tail(path: &Path) -> io::Result<String> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(BYTES)))?;
-    let mut end = Vec::new();
-    file.read_to_end(&mut end)?;
-    Ok(String::from_utf8_lossy(&end).into_owned())
+    file.seek(SeekFrom::Start(length.saturating_sub(TAIL_BYTES)))?;
+    let mut tail = Vec::new();
+    file.read_to_end(&mut tail)?;
+    Ok(String::from_utf8_lossy(&tail).into_owned())
 }

@@ -7,11 +7,7 @@ use std::time::Duration;
 #[derive(thiserror::Error)]
 pub enum ServerError {
     /// A program is not installed.
-    #[error("{program} is not installed; {} {package}", if is_from_conda(package) {
-        "install micromamba and run .ci/run, which installs conda-forge's"
-    } else {
-        "on Debian run as root: apt-get install"
-    })]
+    #[error("{program} is not installed; {} {package}", install_hint(package))]
     Missing {
         /// The name of the missing program.
         program: &'static str,
@@ -72,8 +68,14 @@ pub enum ServerError {
     },
 }
 
-fn is_from_conda(package: &str) -> bool {
-    ["kubernetes", "minio", "seaweedfs"].iter().any(|name| package.starts_with(name))
+/// Returns the installation instructions that precede the package's name in a message.
+fn install_hint(package: &str) -> &'static str {
+    let is_from_conda = ["kubernetes", "minio", "seaweedfs"].iter().any(|name| package.starts_with(name));
+    if is_from_conda {
+        "install micromamba and run .ci/run, which installs conda-forge's"
+    } else {
+        "on Debian run as root: apt-get install"
+    }
 }
 
 /// Formats the error like `Display`, so that the server's output is readable when a test calls `unwrap`.

@@ -18,7 +18,7 @@ pub struct Setup {
     /// Whether a restart that keeps the data also keeps the server's changes to `files`.
     pub(crate) keeps_files: bool,
     pub(crate) probe: Option<Probe>,
-    pub(crate) patience: Duration,
+    pub(crate) startup_timeout: Duration,
     /// A shell script that prepares the directory, and then executes the program, `$0`, with its arguments.
     pub(crate) launcher: Option<String>,
     /// Whether the server's child processes are stopped and killed with it.
@@ -36,20 +36,18 @@ impl Setup {
     /// The startup timeout is 60 s, which leaves ample margin on a busy machine. Change it with
     /// [`with_patience`](Self::with_patience).
     pub fn new(program: Program, port: Port) -> Self {
-        let (args, env, files, keeps_files, probe, launcher, has_workers, cleanup) = Default::default();
-        let patience = Duration::from_secs(60);
         Self {
             program,
             ports: vec![port],
-            args,
-            env,
-            files,
-            keeps_files,
-            probe,
-            patience,
-            launcher,
-            has_workers,
-            cleanup,
+            args: Vec::new(),
+            env: Vec::new(),
+            files: Vec::new(),
+            keeps_files: false,
+            probe: None,
+            startup_timeout: Duration::from_secs(60),
+            launcher: None,
+            has_workers: false,
+            cleanup: None,
         }
     }
 
@@ -72,9 +70,10 @@ impl Setup {
     /// Parent directories are created as needed. Calling this again with the same path appends to the content.
     #[must_use]
     pub fn with_file(mut self, path: impl Into<PathBuf>, content: impl Into<String>) -> Self {
-        let (path, content) = (path.into(), content.into());
-        match self.files.iter_mut().find(|(named, _)| *named == path) {
-            Some((_, before)) => before.push_str(&content),
+        let path = path.into();
+        let content = content.into();
+        match self.files.iter_mut().find(|(existing_path, _)| *existing_path == path) {
+            Some((_, existing_content)) => existing_content.push_str(&content),
             None => self.files.push((path, content)),
         }
         self
@@ -105,7 +104,7 @@ impl Setup {
     /// Sets the startup timeout: how long to wait for the server to become ready.
     #[must_use]
     pub fn with_patience(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+        self.startup_timeout = patience;
         self
     }
 }

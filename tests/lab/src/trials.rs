@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use crate::{Extra, Program};
 
 /// Longer than any test takes on a busy machine, unless it is stuck.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TEST_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// An async test function, as produced by [`tests!`](crate::tests).
 pub type Test = fn() -> Pin<Box<dyn Future<Output = ()>>>;
@@ -46,16 +46,16 @@ pub fn trial<F: Future<Output = ()>>(
     name: &str,
     test: impl FnOnce() -> F + Send + 'static,
 ) -> Trial {
-    let skipped = Extra::reason_to_skip(name).or_else(|| program?.reason_to_skip());
+    let skip_reason = Extra::reason_to_skip(name).or_else(|| program?.reason_to_skip());
     Trial::ignorable_test(name, move || {
-        if let Some(reason) = skipped {
+        if let Some(reason) = skip_reason {
             return Ok(Completion::ignored_with(reason));
         }
-        // Two threads: a test may block one, and what it runs in the background goes on.
+        // The runtime is multi-threaded, so background tasks keep running while a test blocks its own thread.
         let runtime = Runtime::new()?;
-        let ended = runtime.block_on(async { timeout(PATIENCE, test()).await });
+        let result = runtime.block_on(async { timeout(TEST_TIMEOUT, test()).await });
         runtime.shutdown_background();
-        ended.map(|()| Completion::Completed).map_err(|_| format!("timed out after {PATIENCE:?}").into())
+        result.map(|()| Completion::Completed).map_err(|_| format!("timed out after {TEST_TIMEOUT:?}").into())
     })
 }
 

@@ -23,7 +23,8 @@ impl WallClocks {
         for number in 0..clocks {
             fs::write(directory.path().join(number.to_string()), 0_i64.to_ne_bytes())?;
         }
-        let (source, library) = (directory.path().join("clock.c"), directory.path().join("clock.so"));
+        let source = directory.path().join("clock.c");
+        let library = directory.path().join("clock.so");
         fs::write(&source, include_str!("clock.c"))?;
         let compiled = Command::new("cc").args(["-shared", "-fPIC", "-O1", "-o"]).arg(library).arg(source).status()?;
         if !compiled.success() {
@@ -33,8 +34,11 @@ impl WallClocks {
     }
 
     /// Configures a server to use clock `number`, which shows the real time until an offset is set.
-    pub fn for_server(&self, setup: Setup, number: usize) -> Setup {
-        self.variables(number).into_iter().fold(setup, |setup, (name, value)| setup.with_env(name, value))
+    pub fn for_server(&self, mut setup: Setup, number: usize) -> Setup {
+        for (name, value) in self.variables(number) {
+            setup = setup.with_env(name, value);
+        }
+        setup
     }
 
     /// Returns the environment variables that make any other process use clock `number`.
@@ -48,7 +52,7 @@ impl WallClocks {
     ///
     /// Fails if there is no such clock.
     pub fn set_offset(&self, number: usize, seconds: i64) -> io::Result<()> {
-        // In place: the server has the file's pages.
+        // Overwrite the file without truncating it, because the server has mapped it into memory.
         File::options().write(true).open(self.path(number))?.write_all(&seconds.to_ne_bytes())?;
         Ok(())
     }

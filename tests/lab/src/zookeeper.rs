@@ -5,8 +5,9 @@ use crate::{Port, Probe, Program, Setup};
 /// The ZooKeeper server's start script.
 pub const ZOOKEEPER: Program = Program { name: "/usr/share/zookeeper/bin/zkServer.sh", package: "zookeeper" };
 
-/// Options for Java: to use little memory, to start fast, and to write errors where the lab looks.
-const JAVA: &str = "-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dorg.slf4j.simpleLogger.defaultLogLevel=error";
+/// Makes the JVM use little memory, start quickly, and log errors to the server's output.
+const JVM_OPTIONS: &str =
+    "-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dorg.slf4j.simpleLogger.defaultLogLevel=error";
 
 const CLASS_PATH: &str = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar:\
                           /usr/share/java/netty-codec.jar:/usr/share/java/netty-resolver.jar";
@@ -35,16 +36,24 @@ pub fn zookeeper<const SERVERS: usize>(
     elections: [Port; SERVERS],
 ) -> [Setup; SERVERS] {
     let mut ensemble = String::new();
-    // A single server elects nobody.
-    for (id, (peer, election)) in (1..).zip(peers.iter().zip(&elections)).filter(|_| SERVERS > 1) {
-        let _ = writeln!(ensemble, "server.{id}=127.0.0.1:{}:{}", peer.number(), election.number());
+    // A single server runs standalone, without an election.
+    if SERVERS > 1 {
+        for (index, (peer, election)) in peers.iter().zip(&elections).enumerate() {
+            let id = index + 1;
+            let _ = writeln!(ensemble, "server.{id}=127.0.0.1:{}:{}", peer.number(), election.number());
+        }
     }
+
     // Debian's zookeeper.jar refers to the installed jute jar, so the matching one has to come first.
-    let jars = std::env::var(JARS_VARIABLE).map(|jars| format!("{jars}/zookeeper-jute.jar:{jars}/zookeeper.jar:"));
-    let jars = jars.unwrap_or_default();
-    let mut others = (1..).zip(peers.into_iter().zip(elections));
+    let jars = match std::env::var(JARS_VARIABLE) {
+        Ok(directory) => format!("{directory}/zookeeper-jute.jar:{directory}/zookeeper.jar:"),
+        Err(_) => String::new(),
+    };
+
+    let mut ensemble_ports = peers.into_iter().zip(elections).enumerate();
     clients.map(|client| {
-        let (id, (peer, election)) = others.next().expect("there are as many");
+        let (index, (peer, election)) = ensemble_ports.next().expect("the arrays have the same length");
+        let id = index + 1;
         let configuration = format!(
             "tickTime=200\ninitLimit=100\nsyncLimit=25\nmaxSessionTimeout=40000\ndataDir=data\nforceSync=no\n\
              clientPortAddress=127.0.0.1\nclientPort={}\nmaxClientCnxns=0\nadmin.enableServer=false\n\
@@ -56,10 +65,10 @@ pub fn zookeeper<const SERVERS: usize>(
             .with_port(election)
             .with_args(["start-foreground", "./zoo.cfg"])
             .with_env("JMXDISABLE", "true")
-            .with_env("SERVER_JVMFLAGS", format!("{JAVA} -cp {jars}{CLASS_PATH}"))
+            .with_env("SERVER_JVMFLAGS", format!("{JVM_OPTIONS} -cp {jars}{CLASS_PATH}"))
             .with_file("zoo.cfg", configuration)
             .with_file("data/myid", id.to_string())
-            // It listens before it has a leader.
+            // A server listens before the ensemble has a leader.
             .with_probe(Probe::new("srvr", "Mode: "))
     })
 }

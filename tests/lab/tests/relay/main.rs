@@ -1,4 +1,4 @@
-//! The relay between clients and a server that sends back what it gets.
+//! Tests of the relay between clients and an echo server.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod faults;

@@ -1,4 +1,4 @@
-//! A server that sends back what it gets, and its clients.
+//! Test servers and their clients.
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::LazyLock;
@@ -10,9 +10,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 /// Longer than anything takes on a busy machine, unless it is broken.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A server that first sends its name, if it has one, and then what it gets. It closes when its client does.
+/// Starts a server that sends `name` and then echoes its input. It closes a connection when the client does.
 pub(crate) async fn echo(name: &'static str) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -34,18 +34,18 @@ pub(crate) async fn relay() -> Relay {
     Relay::to(echo("").await).await.unwrap()
 }
 
-/// A server that does nothing by itself, for a test that takes its connections.
-pub(crate) struct Quiet(pub(crate) TcpListener);
+/// A server whose connections the test itself accepts and drives.
+pub(crate) struct ManualServer(pub(crate) TcpListener);
 
-impl Quiet {
+impl ManualServer {
     pub(crate) async fn new() -> (Self, Relay) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let relay = Relay::to(listener.local_addr().unwrap()).await.unwrap();
         (Self(listener), relay)
     }
 
-    pub(crate) async fn accepts(&self) -> Client {
-        Client(within(self.0.accept()).await.unwrap().0)
+    pub(crate) async fn accept(&self) -> Client {
+        Client(with_timeout(self.0.accept()).await.unwrap().0)
     }
 }
 
@@ -53,39 +53,39 @@ impl Quiet {
 pub(crate) struct Client(pub(crate) TcpStream);
 
 impl Client {
-    pub(crate) async fn of(relay: &Relay) -> Self {
-        Self(within(TcpStream::connect(relay.address())).await.unwrap())
+    pub(crate) async fn connect(relay: &Relay) -> Self {
+        Self(with_timeout(TcpStream::connect(relay.address())).await.unwrap())
     }
 
-    pub(crate) async fn says(&mut self, text: &str) {
-        within(self.0.write_all(text.as_bytes())).await.unwrap();
+    pub(crate) async fn send(&mut self, text: &str) {
+        with_timeout(self.0.write_all(text.as_bytes())).await.unwrap();
     }
 
-    pub(crate) async fn hears(&mut self, text: &str) {
-        let mut heard = vec![0; text.len()];
-        within(self.0.read_exact(&mut heard)).await.unwrap();
-        assert_eq!(String::from_utf8(heard).unwrap(), text);
+    pub(crate) async fn assert_receives(&mut self, text: &str) {
+        let mut received = vec![0; text.len()];
+        with_timeout(self.0.read_exact(&mut received)).await.unwrap();
+        assert_eq!(String::from_utf8(received).unwrap(), text);
     }
 
-    pub(crate) async fn closes(&mut self) {
-        within(self.0.shutdown()).await.unwrap();
+    pub(crate) async fn shutdown(&mut self) {
+        with_timeout(self.0.shutdown()).await.unwrap();
     }
 
-    pub(crate) async fn hears_the_end(&mut self) {
-        assert_eq!(within(self.0.read(&mut [0])).await.unwrap(), 0);
+    pub(crate) async fn assert_eof(&mut self) {
+        assert_eq!(with_timeout(self.0.read(&mut [0])).await.unwrap(), 0);
     }
 
-    pub(crate) async fn is_reset(&mut self) {
-        assert_eq!(within(self.0.read(&mut [0])).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    pub(crate) async fn assert_reset(&mut self) {
+        assert_eq!(with_timeout(self.0.read(&mut [0])).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
     }
 
-    /// Whether nothing has arrived at this moment, neither bytes nor an end.
-    pub(crate) fn hears_nothing(&self) {
+    /// Asserts that neither data nor an EOF has arrived so far.
+    pub(crate) fn assert_nothing_received(&self) {
         assert_eq!(self.0.try_read(&mut [0]).unwrap_err().kind(), ErrorKind::WouldBlock);
     }
 }
 
-/// A long stream in which each byte follows from its place, and how much of it has come.
+/// A long stream in which each byte is a function of its offset. `length` counts the bytes received.
 #[derive(Default)]
 pub(crate) struct Stream {
     pub(crate) length: usize,
@@ -101,19 +101,19 @@ impl Stream {
         &BYTES[at % Self::PERIOD..][..length]
     }
 
-    /// Reads what comes next, and says whether there was something.
-    pub(crate) async fn goes_on_with(&mut self, from: &mut (impl AsyncRead + Unpin)) -> bool {
+    /// Reads and verifies the next bytes. Returns `false` at the end of the stream.
+    pub(crate) async fn read_and_verify(&mut self, from: &mut (impl AsyncRead + Unpin)) -> bool {
         let mut buffer = vec![0; 1 << 16];
-        let length = within(from.read(&mut buffer)).await.unwrap();
+        let length = with_timeout(from.read(&mut buffer)).await.unwrap();
         assert!(buffer[..length] == *Self::piece(self.length, length), "other bytes after {}", self.length);
         self.length += length;
         length > 0
     }
 }
 
-/// Awaits what has to come.
+/// Awaits a future, and panics after [`TIMEOUT`].
 #[track_caller]
-pub(crate) fn within<T>(what: impl Future<Output = T>) -> impl Future<Output = T> {
+pub(crate) fn with_timeout<T>(what: impl Future<Output = T>) -> impl Future<Output = T> {
     let at = std::panic::Location::caller();
-    async move { timeout(PATIENCE, what).await.unwrap_or_else(|_| panic!("{at}: not within {PATIENCE:?}")) }
+    async move { timeout(TIMEOUT, what).await.unwrap_or_else(|_| panic!("{at}: not within {TIMEOUT:?}")) }
 }

@@ -12,27 +12,26 @@ use tempfile::TempDir;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use crate::support::{Connection, PATIENCE, ROLE, Watched, ask, runtime};
+use crate::support::{Connection, ProcessWatcher, ROLE, TIMEOUT, assert_response, runtime};
 
 pub(crate) async fn a_server_outlives_the_thread_that_started_it() {
     let starting = std::thread::spawn(|| runtime().block_on(Server::start(redis)).unwrap());
     let server = starting.join().unwrap();
-    ask(&server, "PING", "+PONG\r\n").await;
-    // If the kernel killed it, that would happen at the end of the thread, which has been joined but may still be
-    // ending.
+    assert_response(&server, "PING", "+PONG\r\n").await;
+    // The kernel would kill the server when the thread exits, which can be shortly after `join` returns.
     tokio::time::sleep(Duration::from_millis(200)).await;
-    ask(&server, "PING", "+PONG\r\n").await;
+    assert_response(&server, "PING", "+PONG\r\n").await;
 }
 
-/// This binary in a role. It is killed at the end of the test, even if that fails.
-struct Player {
+/// A child process that runs this binary in a role. It is killed on drop, even if the test fails.
+struct RoleProcess {
     process: Child,
-    says: BufReader<ChildStdout>,
-    /// For what a process leaves behind when it can't clean up.
+    stdout: BufReader<ChildStdout>,
+    /// Holds the files that the process leaves behind if it cannot clean up.
     _directory: TempDir,
 }
 
-impl Player {
+impl RoleProcess {
     fn new(role: &str) -> Self {
         let directory = TempDir::new().unwrap();
         let mut command = Command::new(env::current_exe().unwrap());
@@ -40,34 +39,34 @@ impl Player {
         // The test's output should not show that a role panicked, which is intended.
         command.env(ROLE, role).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut process = command.spawn().unwrap();
-        let says = BufReader::new(process.stdout.take().unwrap());
-        Self { process, says, _directory: directory }
+        let stdout = BufReader::new(process.stdout.take().unwrap());
+        Self { process, stdout, _directory: directory }
     }
 
     fn line(&mut self) -> String {
         let mut line = String::new();
-        self.says.read_line(&mut line).unwrap();
+        self.stdout.read_line(&mut line).unwrap();
         line.trim_end().to_owned()
     }
 }
 
-impl Drop for Player {
+impl Drop for RoleProcess {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-pub(crate) async fn play(role: &str) {
+pub(crate) async fn run_role(role: &str) {
     if role == "leaves_nothing" {
-        return leaves_nothing().await;
+        return check_for_leaks().await;
     }
     let running = Server::start(redis).await.unwrap();
     let stopped = Server::start(redis).await.unwrap();
     stopped.stop().unwrap();
     println!("{} {}", running.process_id(), stopped.process_id());
     std::io::stdout().flush().unwrap();
-    // The test says when it is ready to watch.
+    // The test sends a line once it is watching the servers.
     std::io::stdin().read_line(&mut String::new()).unwrap();
     let servers = [running, stopped];
     match role {
@@ -87,38 +86,38 @@ pub(crate) async fn play(role: &str) {
 
 pub(crate) async fn no_server_outlives_its_process_however_that_ends() {
     for role in ["returns", "forgets", "exits", "panics", "panics_and_forgets", "aborts", "is_killed"] {
-        let mut player = Player::new(role);
-        let line = player.line();
-        let servers: Vec<_> = line.split(' ').map(|process| Watched::new(process.parse().unwrap())).collect();
-        assert!(!servers.iter().any(|server| server.ends_within(Duration::ZERO)), "{role}: a server was never there");
-        player.process.stdin.take().unwrap().write_all(b"\n").unwrap();
-        let status = player.process.wait().unwrap();
+        let mut child = RoleProcess::new(role);
+        let line = child.line();
+        let servers: Vec<_> = line.split(' ').map(|process| ProcessWatcher::new(process.parse().unwrap())).collect();
+        assert!(!servers.iter().any(|server| server.exits_within(Duration::ZERO)), "{role}: a server was never there");
+        child.process.stdin.take().unwrap().write_all(b"\n").unwrap();
+        let status = child.process.wait().unwrap();
         assert_eq!(status.success(), ["returns", "forgets", "exits"].contains(&role), "{role}: {status}");
-        assert!(servers.iter().all(|server| server.ends_within(PATIENCE)), "{role}: a server still lives");
+        assert!(servers.iter().all(|server| server.exits_within(TIMEOUT)), "{role}: a server still lives");
     }
 }
 
-/// In a process of its own, where nothing else opens and closes.
+/// Runs in a dedicated process, in which no other test opens or closes files.
 pub(crate) async fn nothing_is_left_of_what_was_dropped() {
-    let mut player = Player::new("leaves_nothing");
-    assert_eq!(player.line(), "nothing");
+    let mut child = RoleProcess::new("leaves_nothing");
+    assert_eq!(child.line(), "nothing");
 }
 
-async fn leaves_nothing() {
-    // The thread that starts servers stays, and what the runtime opens for sockets and timers.
+async fn check_for_leaks() {
+    // Warm up: the spawner thread and the runtime's own file descriptors are created once and never freed.
     use_everything().await;
-    let before = left().await;
+    let before = resources_in_use().await;
     for _ in 0..3 {
         use_everything().await;
     }
     // Tasks and their sockets end a little after the relay.
     for _ in 0..1000 {
-        if left().await == before {
+        if resources_in_use().await == before {
             return println!("nothing");
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    println!("before: {before:?}, after: {:?}", left().await);
+    println!("before: {before:?}, after: {:?}", resources_in_use().await);
 }
 
 async fn use_everything() {
@@ -128,24 +127,32 @@ async fn use_everything() {
     let mut clients = Vec::new();
     for _ in 0..20 {
         let mut client = Connection(TcpStream::connect(relay.address()).await.unwrap());
-        client.sends("PING").await;
-        client.gets("+PONG\r\n").await;
+        client.send("PING").await;
+        client.assert_receives("+PONG\r\n").await;
         clients.push(client);
     }
     relay.black_hole();
-    let process = Watched::new(server.process_id());
+    let process = ProcessWatcher::new(server.process_id());
     let directory = server.directory();
     drop((relay, server));
-    process.has_ended();
+    process.assert_exits();
     assert!(!directory.exists());
-    // The relay's end is that of its connections, also of held ones.
+    // Dropping the relay closes its connections, including those whose traffic it holds.
     for client in &mut clients {
         assert_eq!(client.0.read(&mut [0]).await.unwrap_or(0), 0);
     }
 }
 
-/// What this process has: children, open files by their kind, tasks.
-async fn left() -> (String, HashMap<String, usize>, usize) {
+#[derive(Debug, PartialEq)]
+struct Resources {
+    /// The IDs of the child processes.
+    children: String,
+    /// The number of open files of each kind.
+    files: HashMap<String, usize>,
+    tasks: usize,
+}
+
+async fn resources_in_use() -> Resources {
     let threads = fs::read_dir("/proc/self/task").unwrap().flatten();
     let children = threads.map(|thread| fs::read_to_string(thread.path().join("children")).unwrap_or_default());
     let mut files = HashMap::new();
@@ -155,5 +162,5 @@ async fn left() -> (String, HashMap<String, usize>, usize) {
         *files.entry(kind).or_insert(0) += 1;
     }
     let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
-    (children.collect(), files, tasks)
+    Resources { children: children.collect(), files, tasks }
 }

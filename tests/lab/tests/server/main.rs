@@ -1,7 +1,7 @@
 //! The harness around a real server, and around programs that fail as servers do.
 //!
-//! The test's own binary is also the process whose servers have to end with it: with a role in its environment it plays that
-//! instead of running tests.
+//! Some tests need a process that starts servers and then exits. They run this binary again with a role in its
+//! environment, which it performs instead of running tests.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod ending;
@@ -18,7 +18,7 @@ use crate::support::{ROLE, runtime};
 
 fn main() -> ExitCode {
     if let Ok(role) = env::var(ROLE) {
-        runtime().block_on(ending::play(&role));
+        runtime().block_on(ending::run_role(&role));
         return ExitCode::SUCCESS;
     }
     let tests = tests![

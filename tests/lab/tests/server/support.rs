@@ -12,7 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 pub(crate) const ROLE: &str = "LOCK_LAB_TEST_ROLE";
 
 /// Longer than anything takes on a busy machine, unless it is broken.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A program that every Debian has, and that listens nowhere.
 pub(crate) const SH: Program = Program { name: "sh", package: "dash" };
@@ -29,41 +29,41 @@ impl Connection {
         Self(TcpStream::connect(server.address()).await.unwrap())
     }
 
-    pub(crate) async fn sends(&mut self, command: &str) {
+    pub(crate) async fn send(&mut self, command: &str) {
         self.0.write_all(format!("{command}\r\n").as_bytes()).await.unwrap();
     }
 
-    pub(crate) async fn gets(&mut self, answer: &str) {
-        let mut got = vec![0; answer.len()];
-        self.0.read_exact(&mut got).await.unwrap();
-        assert_eq!(String::from_utf8(got).unwrap(), answer);
+    pub(crate) async fn assert_receives(&mut self, expected: &str) {
+        let mut received = vec![0; expected.len()];
+        self.0.read_exact(&mut received).await.unwrap();
+        assert_eq!(String::from_utf8(received).unwrap(), expected);
     }
 }
 
-/// One command on a connection of its own.
-pub(crate) async fn ask(server: &Server, command: &str, answer: &str) {
+/// Sends a command on a new connection, and asserts the response.
+pub(crate) async fn assert_response(server: &Server, command: &str, expected: &str) {
     let mut connection = Connection::to(server).await;
-    connection.sends(command).await;
-    connection.gets(answer).await;
+    connection.send(command).await;
+    connection.assert_receives(expected).await;
 }
 
-pub(crate) const NOTHING: &str = "$-1\r\n";
+pub(crate) const NIL: &str = "$-1\r\n";
 
-/// A process that can be seen ending, whoever its parent is.
-pub(crate) struct Watched(OwnedFd);
+/// Detects the exit of a process, which need not be a child of this one.
+pub(crate) struct ProcessWatcher(OwnedFd);
 
-impl Watched {
+impl ProcessWatcher {
     pub(crate) fn new(process: u32) -> Self {
         let process = Pid::from_raw(process.cast_signed()).unwrap();
         Self(pidfd_open(process, PidfdFlags::empty()).unwrap())
     }
 
-    pub(crate) fn has_ended(&self) {
-        assert!(self.ends_within(PATIENCE), "it still lives");
+    pub(crate) fn assert_exits(&self) {
+        assert!(self.exits_within(TIMEOUT), "it still lives");
     }
 
-    pub(crate) fn ends_within(&self, patience: Duration) -> bool {
-        let limit = Timespec { tv_sec: patience.as_secs().try_into().unwrap(), tv_nsec: 0 };
+    pub(crate) fn exits_within(&self, timeout: Duration) -> bool {
+        let limit = Timespec { tv_sec: timeout.as_secs().try_into().unwrap(), tv_nsec: 0 };
         poll(&mut [PollFd::new(&self.0, PollFlags::IN)], Some(&limit)).unwrap() > 0
     }
 }
