@@ -66,10 +66,14 @@ pub(crate) async fn perform(op: &Operation, Client { locks, clock, .. }: &Client
             acquire_and_hold!(op, rng, semaphore, |_, lease| op.work(vec![lease]), leases)
         }
         Kind::Set => {
-            let members = op.plan.names.iter().map(|name| locks.lock(*name));
             let can_share = locks.capabilities().can_share;
-            let set =
-                locks.all(members.map(|lock| if can_share && chance(&mut rng, 30) { lock.shared() } else { lock }));
+            let mut members = Vec::new();
+            for name in &op.plan.names {
+                let member = locks.lock(*name);
+                let is_shared = can_share && chance(&mut rng, 30);
+                members.push(if is_shared { member.shared() } else { member });
+            }
+            let set = locks.all(members);
             let leases = |set: &LockSet| leases_of(op, set);
             acquire_and_hold!(op, rng, set, |set| op.work(leases_of(op, &set)), leases)
         }
@@ -101,16 +105,21 @@ async fn hold(op: &Operation, mut rng: Rng, leases: &[Arc<Lease>], extend: impl 
     let step = op.plan.work / (op.plan.manual_extensions + 1);
     for _ in 0..op.plan.manual_extensions {
         sleep(step).await;
-        let ttl = leases.iter().map(|lease| lease.remaining()).fold(op.plan.ttl * pick(&mut rng, &[1, 2]), Ord::max);
-        let ttl = ttl.min(world.scenario.ttl_limit(op.host));
+        let chosen_ttl = op.plan.ttl * pick(&mut rng, &[1, 2]);
+        let longest_remaining = leases.iter().map(|lease| lease.remaining()).max().unwrap_or_default();
+        let ttl = chosen_ttl.max(longest_remaining).min(world.scenario.ttl_limit(op.host));
         let started_at = world.now();
         let result = extend(ttl).await;
         op.log(format_args!("extend({ttl:?}) returns {:?}", result.as_ref().map_err(|error| error.kind())));
+
         let granted = if world.scenario.services.iter().any(|service| service.halves_ttl) { ttl / 2 } else { ttl };
-        let promised = started_at + granted * 99 / 100 - Duration::from_millis(2);
+        // The client subtracts a margin for clock drift from the granted TTL.
+        let earliest_deadline = started_at + granted * 99 / 100 - Duration::from_millis(2);
         let mut held = leases.iter().filter(|lease| lease.is_held());
         let is_correct = match result {
-            Ok(()) => op.plan.max_hold.is_some() || held.all(|lease| world.now() + lease.remaining() >= promised),
+            Ok(()) => {
+                op.plan.max_hold.is_some() || held.all(|lease| world.now() + lease.remaining() >= earliest_deadline)
+            }
             Err(error) if error.kind() == ErrorKind::Lost => held.count() < leases.len(),
             Err(_) => !world.is_healthy(op.host, started_at),
         };
@@ -142,7 +151,7 @@ async fn campaign(op: &Operation, election: Election, mut rng: Rng) -> Result<()
         election.campaign(work).right_future()
     };
     let campaign = campaign.inspect(|result| {
-        op.end_wait(result.as_ref().map(|_| false));
+        op.end_wait_without_lease(result);
         op.check(!election.is_leader(), "still leads after its campaign");
     });
     let resign = async {
@@ -151,7 +160,8 @@ async fn campaign(op: &Operation, election: Election, mut rng: Rng) -> Result<()
             election.resign();
         }
     };
-    join(campaign, resign).await.0.map(drop)
+    let (result, ()) = join(campaign, resign).await;
+    result.map(drop)
 }
 
 async fn observe(op: &Operation, election: &Election) {
@@ -180,11 +190,16 @@ async fn observe(op: &Operation, election: &Election) {
     if is_closed || op.plan.is_starved() || !world.is_healthy(op.host, since) {
         return;
     }
-    let ledger = world.ledger();
+    check_last_observation(op, last, since);
+}
+
+/// Checks that the `last` leader that an observer has reported reflects every change before `since`.
+fn check_last_observation(op: &Operation, last: Option<Leader>, since: Duration) {
+    let ledger = op.world.ledger();
     let leader = ledger.claims.iter().find(|record| {
-        record
-            .protected_lease()
-            .is_some_and(|lease| lease.name().as_str() == op.name() && lease.mode() == Mode::Exclusive)
+        let Some(lease) = record.protected_lease() else { return false };
+        lease.name().as_str() == op.name()
+            && lease.mode() == Mode::Exclusive
             && record.lease.as_ref().is_some_and(|lease| lease.received_at < since)
     });
     let is_current = match (leader, last) {

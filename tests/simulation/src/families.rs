@@ -1,4 +1,4 @@
-//! How each family of seeds chooses its scenario. The others start from that of `Near`.
+//! How each family of seeds chooses its scenario. Every family starts from the scenario of `Near`, and adjusts it.
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -58,7 +58,7 @@ fn near(rng: &mut Rng) -> Scenario {
         lock_names: pick(rng, &[1, 2, 2, 3]),
         kinds,
         has_interruptions: rng.bool(),
-        faults: Schedule(episodes),
+        faults: Schedule { episodes },
     }
 }
 
@@ -70,7 +70,7 @@ fn far(scenario: &mut Scenario, rng: &mut Rng) {
     scenario.op_timeout = scenario.op_timeout.max(scenario.latency() * 200);
     // Slower calls shorten the longest outage that a holder has to survive.
     let excess = scenario.call_time() * 2;
-    for episode in scenario.faults.0.iter_mut().filter(|episode| episode.end > episode.start + excess) {
+    for episode in scenario.faults.episodes.iter_mut().filter(|episode| episode.end > episode.start + excess) {
         episode.end -= excess;
     }
     for (fault, percent_of_seeds) in [(Fault::Delay, 30), (Fault::Reset, 10), (Fault::LostGrant, 15)] {
@@ -80,7 +80,7 @@ fn far(scenario: &mut Scenario, rng: &mut Rng) {
                 delay: scenario.ttl,
                 ..Episode::everywhere(fault, Duration::ZERO..scenario.ttl * 8)
             };
-            scenario.faults.0.insert(0, episode);
+            scenario.faults.episodes.insert(0, episode);
         }
     }
 }
@@ -99,38 +99,41 @@ fn crowd(scenario: &mut Scenario, rng: &mut Rng) {
     scenario.lock_names = 1;
     scenario.tasks_per_host = 3;
     scenario.kinds = pick(rng, &[&[Shared][..], &[Shared, Shared, Shared, Exclusive], &[Exclusive]]).to_vec();
-    scenario.faults.0.retain(|episode| episode.service.is_none());
+    scenario.faults.episodes.retain(|episode| episode.service.is_none());
     record(scenario, rng);
     // Only a delayed batch lets the release of a cancelled call overtake it.
-    if let Some(delay) = scenario.faults.0.first().filter(|episode| episode.fault == Fault::Delay) {
+    if let Some(delay) = scenario.faults.episodes.first().filter(|episode| episode.fault == Fault::Delay) {
         let cancellations = Episode { fault: Fault::Cancellation, percent: 30, ..delay.clone() };
-        scenario.faults.0.insert(0, cancellations);
+        scenario.faults.episodes.insert(0, cancellations);
     } else if chance(rng, 25) {
         // To the others, the holders and waiters of this host have crashed.
         let start = up_to(rng, scenario.ttl);
         let crash = Episode::everywhere(Fault::LostRequest, start..start + scenario.longest_ttl());
-        scenario.faults.0 = vec![Episode { host: Some(rng.usize(..scenario.hosts)), ..crash }];
+        scenario.faults.episodes = vec![Episode { host: Some(rng.usize(..scenario.hosts)), ..crash }];
     }
 }
 
-/// It has the default settings, and a round trip of about 70 ms.
+/// Uses the default settings, and a round trip of about 70 ms.
 fn busy(scenario: &mut Scenario, rng: &mut Rng) {
     scenario.ttl = SECOND * 30;
     scenario.op_timeout = Timeouts::default().op_timeout;
     scenario.distances.fill(MILLISECOND * 35);
     scenario.tasks_per_host = 1;
-    scenario.time_per_request = MILLISECOND * 8;
-    let (service, requests_per_order) = if rng.bool() {
-        (store(rng, scenario.ttl), 6)
-    } else {
-        (Behavior { ttl_per: TtlPer::Claim, ..behavior(rng) }, 2)
-    };
+    let millis_per_request = 8;
+    scenario.time_per_request = MILLISECOND * millis_per_request;
+
+    let is_store = rng.bool();
+    let service =
+        if is_store { store(rng, scenario.ttl) } else { Behavior { ttl_per: TtlPer::Claim, ..behavior(rng) } };
     scenario.services = vec![service];
+
+    let requests_per_order = if is_store { 6 } else { 2 };
     let percent_of_capacity = pick(rng, &[70, 80]);
-    scenario.order_interval = Some(MILLISECOND * (8 * requests_per_order * 100 / percent_of_capacity));
+    scenario.order_interval = Some(MILLISECOND * (millis_per_request * requests_per_order * 100 / percent_of_capacity));
+
     let fault = pick(rng, &[Fault::Partition, Fault::Partition, Fault::LostRequest, Fault::Refusal]);
     let start = SECOND + up_to(rng, SECOND);
-    scenario.faults.0 = vec![Episode::everywhere(fault, start..start + SECOND * rng.u32(20..=25))];
+    scenario.faults.episodes = vec![Episode::everywhere(fault, start..start + SECOND * rng.u32(20..=25))];
 }
 
 fn takeover(scenario: &mut Scenario, rng: &mut Rng) {
@@ -145,17 +148,17 @@ fn takeover(scenario: &mut Scenario, rng: &mut Rng) {
     scenario.kinds.retain(|kind| *kind != Shared);
     scenario.kinds.push(Exclusive);
     let lost_grants = Episode::everywhere(Fault::LostGrant, Duration::ZERO..ttl * 8);
-    scenario.faults.0.push(Episode { percent: pick(rng, &[0, 5, 20]), ..lost_grants });
+    scenario.faults.episodes.push(Episode { percent: pick(rng, &[0, 5, 20]), ..lost_grants });
     for _ in 0..rng.usize(1..=6) {
         let at = up_to(rng, ttl * 8);
-        scenario.faults.0.push(Episode::everywhere(Fault::ForceRelease, at..at));
+        scenario.faults.episodes.push(Episode::everywhere(Fault::ForceRelease, at..at));
         if rng.bool() {
             // A holder on this host does not learn of the loss.
             let partition = Episode::everywhere(Fault::Partition, at..at + up_to(rng, ttl * 2));
-            scenario.faults.0.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..partition });
+            scenario.faults.episodes.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..partition });
         }
     }
-    scenario.faults.0.sort_by_key(|episode| episode.start);
+    scenario.faults.episodes.sort_by_key(|episode| episode.start);
 }
 
 fn chain(scenario: &mut Scenario, rng: &mut Rng) {
@@ -167,17 +170,17 @@ fn chain(scenario: &mut Scenario, rng: &mut Rng) {
     scenario.tasks_per_host = 3;
     scenario.lock_names = 1;
     scenario.kinds = vec![Exclusive];
-    scenario.faults.0.clear();
+    scenario.faults.episodes.clear();
     let mut at = up_to(rng, ttl);
     for _ in 0..8 {
         let end = at + ttl + up_to(rng, ttl / 2);
         let partition = Episode::everywhere(Fault::Partition, at..end);
-        scenario.faults.0.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..partition });
-        scenario.faults.0.push(Episode::everywhere(Fault::ForceRelease, at..at));
+        scenario.faults.episodes.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..partition });
+        scenario.faults.episodes.push(Episode::everywhere(Fault::ForceRelease, at..at));
         if chance(rng, 20) {
             let during_delay = at + up_to(rng, ttl / 2);
             let close = Episode::everywhere(Fault::Close, during_delay..during_delay);
-            scenario.faults.0.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..close });
+            scenario.faults.episodes.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..close });
         }
         at = end + up_to(rng, ttl / 8);
     }
@@ -219,11 +222,21 @@ fn episode(rng: &mut Rng, faults: &[Fault], ttl: Duration, hosts: usize, service
     let length = if fault.is_instant() { Duration::ZERO } else { skewed(rng, ttl * 4) };
     let is_per_message = !(fault.is_instant() || fault.is_pause() || fault == Fault::Partition);
     let has_delay = matches!(fault, Fault::Reset | Fault::Delay | Fault::Duplicate | Fault::Refusal);
-    let has_host = fault == Fault::Close || (!fault.is_pause() && fault != Fault::ForceRelease && chance(rng, 60));
+    let affects_one_host = match fault {
+        Fault::Close => true,
+        Fault::Suspend | Fault::Stall | Fault::ForceRelease => false,
+        _ => chance(rng, 60),
+    };
+    let host = if affects_one_host { Some(rng.usize(..hosts)) } else { None };
+
+    let is_network_fault = is_per_message || fault == Fault::Partition;
+    let affects_one_service = services > 1 && is_network_fault && rng.bool();
+    let service = if affects_one_service { Some(rng.usize(..services)) } else { None };
+
     let episode = Episode {
         fault,
-        host: has_host.then(|| rng.usize(..hosts)),
-        service: (services > 1 && (is_per_message || fault == Fault::Partition) && rng.bool()).then(|| rng.usize(..2)),
+        host,
+        service,
         start,
         end: start + length,
         percent: if is_per_message { pick(rng, &[20, 50, 100]) } else { 100 },

@@ -42,7 +42,7 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    /// Those that start at a random time.
+    /// The faults whose episodes start at a random time.
     pub(crate) const EPISODIC: [Self; 16] = [
         Self::LostRequest,
         Self::LostResponse,
@@ -96,7 +96,7 @@ pub(crate) struct Episode {
 }
 
 impl Episode {
-    /// Returns one that affects all messages.
+    /// Returns an episode that affects all messages.
     pub(crate) fn everywhere(fault: Fault, Range { start, end }: Range<Duration>) -> Self {
         Self { fault, host: None, service: None, start, end, percent: 100, delay: Duration::ZERO }
     }
@@ -114,8 +114,12 @@ impl Episode {
 impl fmt::Display for Episode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}", self.fault)?;
-        self.host.map_or(Ok(()), |host| write!(f, " on host {host}"))?;
-        self.service.map_or(Ok(()), |service| write!(f, " at service {service}"))?;
+        if let Some(host) = self.host {
+            write!(f, " on host {host}")?;
+        }
+        if let Some(service) = self.service {
+            write!(f, " at service {service}")?;
+        }
         if !self.fault.is_instant() {
             write!(f, " until {:.3}", self.end.as_secs_f64())?;
         }
@@ -128,12 +132,14 @@ impl fmt::Display for Episode {
 
 /// The episodes of a run, sorted by start.
 #[derive(Debug)]
-pub(crate) struct Schedule(pub(super) Vec<Episode>);
+pub(crate) struct Schedule {
+    pub(crate) episodes: Vec<Episode>,
+}
 
 impl Schedule {
     /// Returns the episodes that are in effect on the link between `host` and `service`.
     pub(crate) fn active(&self, host: usize, service: usize, now: Duration) -> impl Iterator<Item = &Episode> {
-        self.0.iter().filter(move |episode| {
+        self.episodes.iter().filter(move |episode| {
             (episode.start..episode.end).contains(&now)
                 && episode.affects(host)
                 && episode.service.is_none_or(|affected| affected == service)
@@ -142,7 +148,7 @@ impl Schedule {
 
     /// Returns the episodes that may have delayed or failed something between `from` and `to`.
     pub(crate) fn between(&self, from: Duration, to: Duration) -> impl Iterator<Item = &Episode> {
-        self.0
+        self.episodes
             .iter()
             .filter(move |episode| !episode.fault.is_instant() && episode.start <= to && episode.drained_at() >= from)
     }
@@ -153,6 +159,6 @@ impl Schedule {
     }
 
     pub(crate) fn end(&self) -> Duration {
-        self.0.iter().map(Episode::drained_at).max().unwrap_or_default()
+        self.episodes.iter().map(Episode::drained_at).max().unwrap_or_default()
     }
 }

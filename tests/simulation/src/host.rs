@@ -8,9 +8,10 @@ use lock_core::{Clock, LockClient, LockClientBuilder};
 use tokio::runtime::Handle;
 
 use crate::ledger::ClientRecord;
-use crate::observed_backend::Observed;
+use crate::observed_backend::ObservedBackend;
 use crate::random::up_to;
 use crate::safety;
+use crate::scenario::{NEW_SERVICE, OLD_SERVICE};
 use crate::services::{Network, Service};
 use crate::world::World;
 
@@ -25,6 +26,7 @@ pub(crate) enum Config {
 #[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) number: usize,
+    pub(crate) host: usize,
     pub(crate) locks: LockClient,
     pub(crate) clock: Clock,
 }
@@ -33,22 +35,22 @@ pub(crate) struct Hosts {
     pub(crate) world: Arc<World>,
     pub(crate) services: Vec<Service>,
     pub(crate) config: Cell<Config>,
-    /// The last one is that of a migration's operator.
+    /// The clock of each host, followed by the clock of a migration's operator.
     clocks: Vec<Clock>,
     /// Each host's latest client is its current one.
-    pub(crate) clients: RefCell<Vec<(usize, Client)>>,
+    pub(crate) clients: RefCell<Vec<Client>>,
 }
 
 impl Hosts {
     pub(crate) fn new(world: &Arc<World>) -> Self {
         let mut rng = world.fork_rng();
-        let clocks = (0..=world.scenario.hosts).map(|_| {
+        let mut clocks = Vec::new();
+        for _ in 0..=world.scenario.hosts {
             let clock = Clock::tokio();
             clock.jump(up_to(&mut rng, Duration::from_secs(1)));
-            clock
-        });
-        let clocks = clocks.collect();
-        let is_migrating = world.scenario.services.len() > 1 && rng.bool();
+            clocks.push(clock);
+        }
+        let is_migrating = world.scenario.is_migration() && rng.bool();
         let hosts = Self {
             world: Arc::clone(world),
             services: (0..world.scenario.services.len()).map(|index| Service::new(world, index)).collect(),
@@ -60,13 +62,15 @@ impl Hosts {
             clocks,
             clients: RefCell::default(),
         };
-        (0..world.scenario.hosts).for_each(|host| hosts.connect(host));
+        for host in 0..world.scenario.hosts {
+            hosts.connect(host);
+        }
         hosts
     }
 
     pub(crate) fn client(&self, host: usize) -> Client {
         let clients = self.clients.borrow();
-        clients.iter().rfind(|(of, _)| *of == host).expect("each host has a client").1.clone()
+        clients.iter().rfind(|client| client.host == host).expect("each host has a client").clone()
     }
 
     /// Replaces the client of `host`, and closes the old one.
@@ -80,7 +84,7 @@ impl Hosts {
         let reported = old.locks.close(deadline).await;
         world.log(&[], format_args!("host {host}: close reports {reported:?}"));
         safety::check_closed(world, old.number, &reported);
-        if world.now() > started_at + deadline && world.scenario.faults.last_pause(started_at, world.now()).is_none() {
+        if world.now() > started_at + deadline && !world.was_paused_since(started_at) {
             world.fail(None, format!("close on host {host} has exceeded its deadline of {deadline:?}"));
         }
     }
@@ -91,22 +95,26 @@ impl Hosts {
     }
 
     pub(crate) fn open_migration(&self) -> Migration {
-        let client = self.register(self.world.scenario.hosts);
-        Migration::new([0, 1].map(|service| self.builder(client, service)), "memory", 0).expect("the name is valid")
+        let operator_host = self.world.scenario.hosts;
+        let client = self.register(operator_host);
+        Migration::new([OLD_SERVICE, NEW_SERVICE].map(|service| self.builder(client, service)), "memory", 0)
+            .expect("the name is valid")
     }
 
     fn connect(&self, host: usize) {
         let number = self.register(host);
         let mut builder = match self.config.get() {
             Config::One { service, token_offset } => self.builder(number, service).token_offset(token_offset),
-            Config::Migrating => Migration::builder([0, 1].map(|service| self.builder(number, service)), "memory", 0)
-                .expect("both services have watermarks"),
+            Config::Migrating => {
+                Migration::builder([OLD_SERVICE, NEW_SERVICE].map(|service| self.builder(number, service)), "memory", 0)
+                    .expect("both services have watermarks")
+            }
         };
         if let Some(delay) = self.world.scenario.takeover_delays.get(host) {
             builder = builder.takeover_delay(*delay).expect("the delay is at least the TTL");
         }
-        let client = Client { number, locks: builder.build(), clock: self.clocks[host].clone() };
-        self.clients.borrow_mut().push((host, client));
+        let client = Client { number, host, locks: builder.build(), clock: self.clocks[host].clone() };
+        self.clients.borrow_mut().push(client);
     }
 
     fn register(&self, host: usize) -> usize {
@@ -120,7 +128,7 @@ impl Hosts {
         let network = Arc::new(Network::new(&self.world, client, host, service));
         let service = self.services[service].clone();
         let backend = service.connect(Arc::clone(&network));
-        LockClient::builder(Observed { network, service, backend })
+        LockClient::builder(ObservedBackend { network, service, backend })
             .clock(self.clocks[host].clone())
             .on_runtime(Handle::current())
             .op_timeout(self.world.scenario.op_timeout)

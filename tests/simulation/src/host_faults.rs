@@ -14,11 +14,11 @@ pub(crate) async fn inject_faults(hosts: Rc<Hosts>) {
     let world = &hosts.world;
     let mut rng = world.fork_rng();
     let mut restarts = Vec::new();
-    for episode in &world.scenario.faults.0 {
+    for episode in &world.scenario.faults.episodes {
         world.sleep_until(episode.start).await;
         let left = episode.end.saturating_sub(world.now());
         if left.is_zero() && !episode.fault.is_instant() {
-            // It has passed during a pause.
+            // The episode has ended during a pause.
             continue;
         }
         world.log(&[], format_args!("FAULT {episode}"));

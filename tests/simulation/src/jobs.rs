@@ -15,28 +15,36 @@ pub(crate) struct Job<'a> {
     op: &'a Operation,
     lock: Lock,
     clock: &'a Clock,
-    length: Duration,
+    period_length: Duration,
 }
 
 impl<'a> Job<'a> {
     pub(crate) fn new(op: &'a Operation, lock: Lock, clock: &'a Clock) -> Self {
-        let length = Duration::from_secs(op.world.scenario.ttl.as_secs().max(1) * 2);
-        Self { op, lock: lock.job(op.plan.job()), clock, length }
+        let period_length = Duration::from_secs(op.world.scenario.ttl.as_secs().max(1) * 2);
+        Self { op, lock: lock.job(op.plan.job()), clock, period_length }
     }
 
     pub(crate) async fn run_once(&self, succeeds: bool) -> Result<()> {
-        let Self { op, lock, length, .. } = self;
-        let tolerance = (*length / 4).min(Duration::from_secs(15));
+        let Self { op, lock, period_length, .. } = self;
+        let tolerance = (*period_length / 4).min(Duration::from_secs(15));
         let period = self.period_in(tolerance);
         let ends_at = op.world.now() + self.time_left(period);
         let work = |lease| self.work(period, lease, succeeds);
-        let result = match op.plan.kind {
-            _ if op.uses_alternate_api() => self.every().run_once(work).await?.transpose(),
-            Kind::RunOncePer => lock.run_once_per(*length, work).await?,
-            _ => lock.succeed_once_per(*length, work).await?,
+        let result = if op.uses_alternate_api() {
+            self.every().run_once(work).await?.transpose()
+        } else if op.plan.kind == Kind::RunOncePer {
+            lock.run_once_per(*period_length, work).await?
+        } else {
+            lock.succeed_once_per(*period_length, work).await?
         };
+
         let has_run = !op.world.ledger().operations[op.number].periods.is_empty();
-        op.check(result.map(|result| result.is_ok()) == has_run.then_some(succeeds), "has a wrong result for its job");
+        let is_correct = match result {
+            Some(Ok(())) => has_run && succeeds,
+            Some(Err(_)) => has_run && !succeeds,
+            None => !has_run,
+        };
+        op.check(is_correct, "has a wrong result for its job");
         if !has_run {
             period_checks::check_skip(op, period, ends_at - tolerance, ends_at);
         } else if succeeds && op.plan.kind == Kind::SucceedOncePer && !op.was_force_released() {
@@ -47,7 +55,7 @@ impl<'a> Job<'a> {
 
     pub(crate) async fn run_loop(&self, mut rng: Rng) -> Result<()> {
         let job = self.every();
-        let duration = up_to(&mut rng, self.length * 3);
+        let duration = up_to(&mut rng, self.period_length * 3);
         let work = async |lease| self.work(self.period_in(Duration::ZERO), lease, rng.bool()).await;
         let mut running = Box::pin(job.run_until_stopped(work));
         tokio::select! {
@@ -81,16 +89,17 @@ impl<'a> Job<'a> {
     }
 
     fn every(&self) -> PeriodicJob {
-        let job = self.lock.clone().every(self.length);
+        let job = self.lock.clone().every(self.period_length);
         if self.op.plan.kind == Kind::SucceedOncePer { job.record_on_success() } else { job }
     }
 
     /// Returns the period that this host's clock will show after `delay`.
     fn period_in(&self, delay: Duration) -> u64 {
-        (self.clock.unix_time() + delay).as_secs() / self.length.as_secs() * self.length.as_secs()
+        let seconds = (self.clock.unix_time() + delay).as_secs();
+        seconds - seconds % self.period_length.as_secs()
     }
 
     fn time_left(&self, period: u64) -> Duration {
-        (Duration::from_secs(period) + self.length).saturating_sub(self.clock.unix_time())
+        (Duration::from_secs(period) + self.period_length).saturating_sub(self.clock.unix_time())
     }
 }

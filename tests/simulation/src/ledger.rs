@@ -16,17 +16,27 @@ pub(crate) struct Ledger {
     pub(crate) claims: Vec<ClaimRecord>,
     /// Owner IDs are random, so nothing may depend on their values.
     by_owner: HashMap<OwnerId, usize>,
-    /// The operation that has used up a period, by lock, kind of job and start of the period.
-    pub(crate) periods: HashMap<(&'static str, Kind, u64), usize>,
+    /// The operation that has used up each period.
+    pub(crate) periods: HashMap<JobPeriod, usize>,
     pub(crate) raises: Vec<Raise>,
     pub(crate) requests: usize,
+}
+
+/// One period of one job.
+#[derive(PartialEq, Eq, Hash)]
+pub(crate) struct JobPeriod {
+    pub(crate) lock: &'static str,
+    pub(crate) kind: Kind,
+    /// In seconds of Unix time.
+    pub(crate) start: u64,
 }
 
 /// A request to raise a watermark.
 pub(crate) struct Raise {
     pub(crate) name: String,
     pub(crate) to: u64,
-    /// The client's operation that holds the lock for this job. It is unknown if two think so, after a force-release.
+    /// The client's operation that holds the lock for this job. `None` if that is ambiguous: after a force-release, two
+    /// operations can consider themselves the holder.
     pub(crate) operation: Option<usize>,
     pub(crate) sent_at: Duration,
     pub(crate) confirmed_at: Option<Duration>,
@@ -49,12 +59,12 @@ pub(crate) struct OperationRecord {
 }
 
 pub(crate) struct ClaimRecord {
-    /// As of the latest request.
+    /// The claim as of its latest request.
     pub(crate) claim: Claim,
     pub(crate) client: usize,
     /// `None` for an order, and for the locks of a migration's operator.
     pub(crate) operation: Option<usize>,
-    /// By service.
+    /// The claim's state at each service.
     pub(crate) stored: [Stored; 2],
     pub(crate) lease: Option<LeaseRecord>,
     pub(crate) first_request_at: Duration,
@@ -73,7 +83,7 @@ pub(crate) struct ClaimRecord {
 /// A claim at one service.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Stored {
-    /// By the fastest clock. `None` if it was never granted.
+    /// When the grant expires by the fastest server clock. `None` if the claim was never granted.
     pub(crate) granted_until: Option<Duration>,
     /// On a store, until when the slowest clock can show the grant as live.
     pub(crate) blocks_until: Duration,
@@ -96,25 +106,28 @@ pub(crate) struct LeaseRecord {
 impl Ledger {
     /// Returns the number of `claim`, which is recorded with its first request.
     pub(crate) fn register(&mut self, claim: &Claim, client: usize, now: Duration) -> usize {
-        *self.by_owner.entry(claim.owner).or_insert_with(|| {
-            let label = claim.about.label.as_deref().unwrap_or_default();
-            self.claims.push(ClaimRecord {
-                claim: claim.clone(),
-                client,
-                operation: label.rsplit_once('#').and_then(|(_, number)| number.parse().ok()),
-                stored: Default::default(),
-                lease: None,
-                first_request_at: now,
-                last_request_at: Duration::ZERO,
-                first_granted_at: None,
-                was_granted_again: false,
-                force_released_at: None,
-                has_panicked: false,
-                is_abandoned: false,
-                had_late_request: false,
-            });
-            self.claims.len() - 1
-        })
+        if let Some(number) = self.number_of(claim.owner) {
+            return number;
+        }
+        let number = self.claims.len();
+        self.by_owner.insert(claim.owner, number);
+        let label = claim.about.label.as_deref().unwrap_or_default();
+        self.claims.push(ClaimRecord {
+            claim: claim.clone(),
+            client,
+            operation: operation_in_label(label),
+            stored: Default::default(),
+            lease: None,
+            first_request_at: now,
+            last_request_at: Duration::ZERO,
+            first_granted_at: None,
+            was_granted_again: false,
+            force_released_at: None,
+            has_panicked: false,
+            is_abandoned: false,
+            had_late_request: false,
+        });
+        number
     }
 
     pub(crate) fn number_of(&self, owner: OwnerId) -> Option<usize> {
@@ -139,7 +152,7 @@ impl Ledger {
 
     /// Returns the claims of other operations for the lock of `operation`.
     pub(crate) fn rivals(&self, operation: usize) -> impl Iterator<Item = &ClaimRecord> {
-        let name = self.operations[operation].plan.names[0];
+        let name = self.operations[operation].plan.name();
         self.claims.iter().filter(move |claim| claim.operation != Some(operation) && claim.name().as_str() == name)
     }
 }
@@ -147,6 +160,11 @@ impl Ledger {
 /// Returns the label by which the claims of an operation are recognized.
 pub(crate) fn label(operation: usize) -> String {
     format!("#{operation}")
+}
+
+fn operation_in_label(label: &str) -> Option<usize> {
+    let (_, number) = label.rsplit_once('#')?;
+    number.parse().ok()
 }
 
 impl ClaimRecord {
@@ -167,15 +185,21 @@ impl ClaimRecord {
         self.was_granted_again = self.force_released_at.is_some();
     }
 
+    /// Returns until when this claim can make others wait.
     pub(crate) fn busy_until(&self) -> Duration {
-        let [one, other] = self.stored.map(|stored| match (stored.granted_until, stored.release_sent_at) {
-            // The other tasks of its client wait until the holder has noticed.
-            (Some(_), None) if self.force_released_at.is_some() => Duration::MAX,
-            (granted_until, release_sent_at) => {
-                granted_until.max(release_sent_at).unwrap_or_default().max(stored.blocks_until)
+        let mut latest = Duration::ZERO;
+        for stored in &self.stored {
+            let is_unreleased = stored.granted_until.is_some() && stored.release_sent_at.is_none();
+            if is_unreleased && self.force_released_at.is_some() {
+                // The other tasks of its client wait until the holder has noticed the force-release.
+                return Duration::MAX;
             }
-        });
-        one.max(other)
+            latest = latest
+                .max(stored.granted_until.unwrap_or_default())
+                .max(stored.release_sent_at.unwrap_or_default())
+                .max(stored.blocks_until);
+        }
+        latest
     }
 
     /// Returns the lease if its holder considers it valid.
@@ -185,7 +209,8 @@ impl ClaimRecord {
 
     /// Like [`held_lease`](Self::held_lease), unless a force-release has voided its guarantees.
     pub(crate) fn protected_lease(&self) -> Option<Arc<Lease>> {
-        self.held_lease().filter(|_| self.force_released_at.is_none())
+        let lease = self.held_lease()?;
+        if self.force_released_at.is_some() { None } else { Some(lease) }
     }
 }
 

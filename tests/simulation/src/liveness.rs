@@ -6,7 +6,6 @@ use lock_core::{Error, ErrorKind, LossReason};
 
 use crate::faults::Fault;
 use crate::ledger::{ClaimRecord, Ledger, OperationRecord};
-use crate::plan::Wait;
 use crate::scenario::Kind;
 use crate::seed::Family;
 use crate::world::{World, check};
@@ -26,59 +25,97 @@ const SLOT_SEARCH_TIME: Duration = Duration::from_secs(7);
 /// How long a client takes to notice a suspend.
 const SUSPEND_DETECTION_TIME: Duration = Duration::from_millis(125);
 
-/// Checks how and when an operation's wait has ended: with a lease (`Ok(true)`), without one, or with an error.
-pub(crate) fn check_wait(world: &World, number: usize, outcome: Result<bool, &Error>) {
-    let scenario = &world.scenario;
+/// Checks how and when the wait of operation `number` has ended: with a lease, without one, or with an error.
+pub(crate) fn check_wait(world: &World, number: usize, has_lease: Result<bool, &Error>) {
     let ledger = world.ledger();
-    let OperationRecord { plan, client, started_at, .. } = &ledger.operations[number];
-    let client = &ledger.clients[*client];
-    let name = plan.names[0];
-    let elapsed = world.now() - *started_at;
-    let wait = match plan.wait {
-        Wait::None => Duration::ZERO,
-        Wait::For(wait) => wait,
-        Wait::Unlimited => Duration::MAX,
-    };
-    let was_paused = scenario.faults.last_pause(*started_at, world.now()).is_some();
-    // A takeover's requests can outlast the wait, and a late one can restart its delay.
-    let is_takeover_slow = !scenario.takeover_delays.is_empty() && !world.is_settled(*started_at);
-    if !plan.is_starved() && !plan.kind.is_periodic() && !was_paused && !is_takeover_slow {
-        // Each response of a store restarts the timeout of a slow call, for up to one TTL.
-        let is_store_slow = scenario.store().is_some() && world.has_faults_since(*started_at);
-        let attempt_time = scenario.op_timeout + if is_store_slow { plan.ttl } else { Duration::ZERO };
-        let limit = if wait.is_zero() { attempt_time * plan.permits.max(plan.names.len()) as u32 } else { wait };
-        // A set waits briefly for its rollback.
-        let rollback = if plan.kind == Kind::Set { scenario.op_timeout / 10 } else { Duration::ZERO };
-        let is_in_time = elapsed <= limit.saturating_add(rollback + scenario.takeover_time() + scenario.slack());
-        check!(world, name, is_in_time, "op {number} has waited for {elapsed:?}");
+    let operation = &ledger.operations[number];
+    let name = operation.plan.name();
+    let elapsed = world.now() - operation.started_at;
+    if let Some(limit) = longest_wait(world, operation) {
+        check!(world, name, elapsed <= limit, "op {number} has waited for {elapsed:?}");
     }
-    let may_be_evicted = scenario.has_force_releases();
-    let is_explained = match outcome.map_err(Error::kind) {
+
+    let is_explained = match has_lease {
         Ok(true) => true,
-        Ok(false) | Err(ErrorKind::Timeout) if is_in_outage(world, &ledger, &ledger.operations[number]) => false,
-        Ok(false) | Err(ErrorKind::Timeout) => {
-            elapsed >= wait || plan.kind.is_periodic() || plan.kind == Kind::Election
-        }
-        Err(ErrorKind::Closed | ErrorKind::Lost) if client.closed_at.is_some() => true,
-        Err(ErrorKind::Lost) if plan.is_starved() || plan.limits_hold() || may_be_evicted => true,
-        Err(ErrorKind::Denied) if outcome.is_err_and(|error| error.to_string().contains("too many shared")) => true,
-        // A grant that arrives too late is not passed on.
-        Err(ErrorKind::Lost) if plan.kind != Kind::Set && !plan.kind.is_periodic() => was_paused,
-        Err(ErrorKind::Unavailable) if !plan.kind.is_periodic() && !wait.is_zero() && elapsed < wait => false,
-        // The wait has ended before the first response.
-        Err(ErrorKind::Unavailable) if !wait.is_zero() && wait <= scenario.slack() => true,
-        Err(ErrorKind::Unavailable) if scenario.services.len() > 1 && may_be_evicted => true,
-        Err(ErrorKind::Unavailable) if is_interrupted_takeover(&ledger, number, outcome) => true,
-        Err(
-            ErrorKind::Unavailable | ErrorKind::Lost | ErrorKind::Denied | ErrorKind::Unexpected | ErrorKind::Closed,
-        ) => !world.is_healthy(client.host, *started_at),
-        Err(_) => false,
+        Ok(false) => may_report_contention(world, &ledger, operation),
+        Err(error) => is_error_explained(world, &ledger, number, error),
     };
-    check!(world, name, is_explained, "op {number} has ended after {elapsed:?} for no reason, with {outcome:?}");
+    check!(world, name, is_explained, "op {number} has ended after {elapsed:?} for no reason, with {has_lease:?}");
 }
 
-fn is_interrupted_takeover(ledger: &Ledger, number: usize, outcome: Result<bool, &Error>) -> bool {
-    outcome.is_err_and(|error| error.to_string().contains("the takeover was interrupted"))
+/// Returns how long the wait of `operation` may have lasted, or `None` if no limit applies.
+fn longest_wait(world: &World, operation: &OperationRecord) -> Option<Duration> {
+    let scenario = &world.scenario;
+    let OperationRecord { plan, started_at, .. } = operation;
+    // A takeover's requests can outlast the wait, and a late one can restart its delay.
+    let is_takeover_slow = scenario.has_takeover_delays() && !world.is_settled(*started_at);
+    if plan.is_starved() || plan.kind.is_periodic() || world.was_paused_since(*started_at) || is_takeover_slow {
+        return None;
+    }
+
+    // Each response of a store restarts the timeout of a slow call, for up to one TTL.
+    let is_store_slow = scenario.store().is_some() && world.has_faults_since(*started_at);
+    let attempt_time = if is_store_slow { scenario.op_timeout + plan.ttl } else { scenario.op_timeout };
+    let attempts = plan.permits.max(plan.names.len()) as u32;
+    let wait = plan.wait.limit();
+    let limit = if wait.is_zero() { attempt_time * attempts } else { wait };
+    // A set waits briefly for its rollback.
+    let rollback = if plan.kind == Kind::Set { scenario.op_timeout / 10 } else { Duration::ZERO };
+    Some(limit.saturating_add(rollback + scenario.takeover_time() + scenario.slack()))
+}
+
+/// Returns whether `operation` may end now without a lease, and without reporting a failure of the service.
+fn may_report_contention(world: &World, ledger: &Ledger, operation: &OperationRecord) -> bool {
+    if is_in_outage(world, ledger, operation) {
+        return false;
+    }
+    let plan = &operation.plan;
+    let has_timed_out = world.now() - operation.started_at >= plan.wait.limit();
+    has_timed_out || plan.kind.is_periodic() || plan.kind == Kind::Election
+}
+
+/// Returns whether the wait of operation `number` has a reason to end now with `error`.
+fn is_error_explained(world: &World, ledger: &Ledger, number: usize, error: &Error) -> bool {
+    let scenario = &world.scenario;
+    let operation = &ledger.operations[number];
+    let plan = &operation.plan;
+    let client = &ledger.clients[operation.client];
+    let is_closed = client.closed_at.is_some();
+    let was_disrupted = !world.is_healthy(client.host, operation.started_at);
+
+    match error.kind() {
+        ErrorKind::Timeout => may_report_contention(world, ledger, operation),
+        ErrorKind::Closed => is_closed || was_disrupted,
+        ErrorKind::Denied => error.to_string().contains("too many shared") || was_disrupted,
+        ErrorKind::Unexpected => was_disrupted,
+        ErrorKind::Lost => {
+            if is_closed || plan.is_starved() || plan.limits_hold() || scenario.has_force_releases() {
+                true
+            } else if plan.kind == Kind::Set || plan.kind.is_periodic() {
+                was_disrupted
+            } else {
+                // The client does not return a grant that arrives too late, so only a pause explains the loss.
+                world.was_paused_since(operation.started_at)
+            }
+        }
+        ErrorKind::Unavailable => {
+            let wait = plan.wait.limit();
+            let gave_up_early = world.now() - operation.started_at < wait;
+            if gave_up_early && !plan.kind.is_periodic() {
+                return false;
+            }
+            let may_end_before_first_response = !wait.is_zero() && wait <= scenario.slack();
+            may_end_before_first_response
+                || (scenario.is_migration() && scenario.has_force_releases())
+                || is_interrupted_takeover(ledger, number, error)
+                || was_disrupted
+        }
+        _ => false,
+    }
+}
+
+fn is_interrupted_takeover(ledger: &Ledger, number: usize, error: &Error) -> bool {
+    error.to_string().contains("the takeover was interrupted")
         && ledger.claims.iter().any(|claim| claim.operation == Some(number) && claim.force_released_at.is_some())
 }
 
@@ -91,13 +128,13 @@ pub(crate) fn check_fairness(world: &World, number: usize) {
         return;
     }
     let Some(claim) = ledger.claims.iter().find(|claim| claim.operation == Some(number)) else { return };
-    // It has to notice that it is overtaken, conflict a few times, and request a pause.
+    // The writer needs time to notice that it is overtaken, conflict a few times, and request a pause.
     let queued_by = claim.first_request_at + POLL_INTERVAL.min(plan.ttl / 3) + scenario.call_time() * 3;
     let overtaken =
         ledger.claims.iter().filter(|claim| claim.lease.is_some() && claim.first_request_at > queued_by).count();
     let is_fair = overtaken <= 4 * scenario.hosts * scenario.tasks_per_host
         || world.has_host_faults_since(ledger.clients[*client].host, *started_at);
-    check!(world, plan.names[0], is_fair, "op {number} was overtaken {overtaken} times");
+    check!(world, plan.name(), is_fair, "op {number} was overtaken {overtaken} times");
 }
 
 /// Returns whether the wait for a lock has ended in an outage that its client must have noticed.
@@ -108,18 +145,19 @@ fn is_in_outage(world: &World, ledger: &Ledger, operation: &OperationRecord) -> 
     let since = now.saturating_sub(scenario.recovery_time() + overdue);
     let is_held_locally = ledger.claims.iter().any(|record| {
         record.client == operation.client
-            && record.name().as_str() == operation.plan.names[0]
+            && record.name().as_str() == operation.plan.name()
             && record.first_granted_at.is_some()
             && record.stored.iter().all(|stored| stored.release_sent_at.is_none_or(|at| at >= since))
     });
     let mut episodes = scenario.faults.active(ledger.clients[operation.client].host, 0, now);
+    let is_partitioned =
+        episodes.any(|episode| episode.fault == Fault::Partition && episode.service.is_none() && episode.start < since);
     matches!(operation.plan.kind, Kind::Exclusive | Kind::Shared)
         && !operation.plan.is_starved()
         && !is_held_locally
         && now > operation.started_at + overdue * 2
-        && scenario.faults.last_pause(since, now).is_none()
-        && episodes
-            .any(|episode| episode.fault == Fault::Partition && episode.service.is_none() && episode.start < since)
+        && !world.was_paused_since(since)
+        && is_partitioned
 }
 
 /// Checks why and when the holder of claim `number` has lost a lease of `ttl`, which was valid until `deadline`.
@@ -153,8 +191,11 @@ pub(crate) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: 
         _ => false,
     };
     check!(world, name, is_explained, "the lease of claim {number} is lost for no reason: {reason:?}");
-    let resumed_at = world.scenario.faults.last_pause(granted_at, now);
-    let limit = resumed_at.map_or(deadline, |resumed_at| deadline.max(resumed_at) + SUSPEND_DETECTION_TIME);
+
+    let limit = match world.scenario.faults.last_pause(granted_at, now) {
+        Some(resumed_at) => deadline.max(resumed_at) + SUSPEND_DETECTION_TIME,
+        None => deadline,
+    };
     let is_in_time = now <= limit + Duration::from_millis(2);
     check!(world, name, is_in_time, "claim {number} has learned only now that its lease expired at {deadline:?}");
 }
@@ -162,14 +203,13 @@ pub(crate) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: 
 /// Returns whether the faults of `host` during the last `ttl` fit into an outage that a holder has to survive.
 fn is_tolerated(world: &World, host: usize, ttl: Duration) -> bool {
     let now = world.now();
-    let faults = || {
-        let recent = world.scenario.faults.between(now.saturating_sub(ttl), now);
-        recent.filter(|episode| episode.affects(host) && !episode.fault.affects_only_watches())
-    };
-    let (Some(start), Some(end)) = (faults().map(|e| e.start).min(), faults().map(|e| e.drained_at()).max()) else {
-        return true;
-    };
-    end - start + world.scenario.call_time() * 2 + Duration::from_millis(4) <= tolerated_outage(ttl).min(ttl / 2)
+    let recent = world.scenario.faults.between(now.saturating_sub(ttl), now);
+    let episodes =
+        Vec::from_iter(recent.filter(|episode| episode.affects(host) && !episode.fault.affects_only_watches()));
+    let Some(start) = episodes.iter().map(|episode| episode.start).min() else { return true };
+    let end = episodes.iter().map(|episode| episode.drained_at()).max().expect("there is an episode");
+    let outage = end - start + world.scenario.call_time() * 2 + Duration::from_millis(4);
+    outage <= tolerated_outage(ttl).min(ttl / 2)
 }
 
 /// Checks that nothing is overdue. It runs periodically.
@@ -195,21 +235,13 @@ pub(crate) fn check_progress(world: &World) {
 /// A client removes a claim that no task needs, and does not leave it to expire.
 fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRecord) {
     let Some(operation) = record.operation.map(|operation| &ledger.operations[operation]) else { return };
-    let needed_until = match (&record.lease, operation.plan.kind) {
-        (Some(lease), _) => lease.needed_until,
-        (None, Kind::Election) => operation.ended_at,
-        // A job that is skipped has received its guard.
-        (None, _) if operation.plan.is_loop => operation.ended_at.map(|at| at + operation.plan.min_hold),
-        (None, kind) if kind.is_periodic() => operation.wait_ended_at.map(|at| at + operation.plan.min_hold),
-        (None, _) => operation.wait_ended_at,
-    };
     // The client stops retrying a release once the claim should have expired.
     let has_given_up = record.had_late_request
         && record.stored.iter().any(|stored| stored.release_sent_at.is_some() && !stored.has_release_arrived);
     let host = ledger.clients[record.client].host;
     let wait = if record.has_panicked {
         // The release waits for the lease's deadline, on a timer that a suspend stops.
-        if world.scenario.faults.last_pause(operation.started_at, world.now()).is_some() {
+        if world.was_paused_since(operation.started_at) {
             return;
         }
         operation.plan.min_hold + world.scenario.longest_ttl()
@@ -221,21 +253,41 @@ fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRe
     };
     let takeover = if record.lease.is_some() { Duration::ZERO } else { world.scenario.takeover_time() };
     let since = world.now().saturating_sub(wait + takeover + world.scenario.slack());
-    let is_overdue = needed_until.is_some_and(|until| until < since)
+    let is_overdue = needed_until(record, operation).is_some_and(|until| until < since)
         && !record.is_abandoned
         && !has_given_up
         && world.is_healthy(host, since);
     check!(world, record.name().as_str(), !is_overdue, "claim {number} is still stored, although no task needs it");
 }
 
+/// Returns until when `operation` needs its claim, or `None` if that is not known yet.
+fn needed_until(record: &ClaimRecord, operation: &OperationRecord) -> Option<Duration> {
+    if let Some(lease) = &record.lease {
+        return lease.needed_until;
+    }
+    let plan = &operation.plan;
+    if plan.kind == Kind::Election {
+        operation.ended_at
+    } else if plan.kind.is_periodic() {
+        // A job that is skipped has received its guard, so `min_hold` applies.
+        let skipped_at = if plan.is_loop { operation.ended_at? } else { operation.wait_ended_at? };
+        Some(skipped_at + plan.min_hold)
+    } else {
+        operation.wait_ended_at
+    }
+}
+
 /// A holder learns of a force-release by a notification, or else at its next extension.
 fn check_eviction(world: &World, ledger: &Ledger, number: usize, force_released_at: Duration) {
     let record = &ledger.claims[number];
-    let (Some(lease), Some(granted_at)) = (record.held_lease(), record.first_granted_at) else { return };
-    let limit = match ledger.plan_of(record) {
-        _ if world.scenario.has_notifications() => NOTIFICATION_TIME,
-        Some(plan) if plan.auto_extend => lease.ttl() * 2 / 5,
-        _ => return,
+    let Some(lease) = record.held_lease() else { return };
+    let Some(granted_at) = record.first_granted_at else { return };
+    let limit = if world.scenario.has_notifications() {
+        NOTIFICATION_TIME
+    } else if ledger.plan_of(record).is_some_and(|plan| plan.auto_extend) {
+        lease.ttl() * 2 / 5
+    } else {
+        return;
     };
     let is_overdue = world.now() > force_released_at + limit + world.scenario.slack()
         && world.is_healthy(ledger.clients[record.client].host, granted_at);
@@ -245,20 +297,25 @@ fn check_eviction(world: &World, ledger: &Ledger, number: usize, force_released_
 /// A lock does not stay free while a task waits for it.
 fn check_waiter(world: &World, ledger: &Ledger, number: usize, operation: &OperationRecord) {
     let plan = &operation.plan;
-    let name = plan.names[0];
-    let (free_since, limit) = if plan.kind == Kind::Permit {
+    let name = plan.name();
+    // A permit needs any one slot, and a set needs all of its locks.
+    let free_since = if plan.kind == Kind::Permit {
         let slots = (0..plan.permits).map(|slot| ledger.busy_until(&format!("{name}/permit/{slot}")));
-        (slots.min(), SLOT_SEARCH_TIME)
+        slots.min().unwrap_or_default()
+    } else {
+        plan.names.iter().map(|name| ledger.busy_until(name)).max().unwrap_or_default()
+    };
+    let limit = if plan.kind == Kind::Permit {
+        SLOT_SEARCH_TIME
     } else {
         // A watch from the time of a fault may be dead, and its waiter may be ahead of this one.
         let oldest = ledger.operations.iter().find(|operation| operation.ended_at.is_none()).unwrap_or(operation);
         let is_notified = world.scenario.has_notifications() && world.is_settled(oldest.started_at);
         let polling = POLL_INTERVAL.min(world.scenario.longest_ttl() / 3);
-        let limit = if is_notified { NOTIFICATION_TIME } else { polling };
-        (plan.names.iter().map(|name| ledger.busy_until(name)).max(), limit)
+        if is_notified { NOTIFICATION_TIME } else { polling }
     };
+
     let since = world.now().saturating_sub(limit + world.scenario.slack());
-    let free_since = free_since.unwrap_or_default();
     let takeover = world.scenario.takeover_time();
     let is_taking_over = !takeover.is_zero() && ledger.last_grant_to(number).is_some_and(|at| at + takeover >= since);
     let is_overdue = free_since.max(operation.started_at) < since && world.is_settled(since) && !is_taking_over;
@@ -271,7 +328,7 @@ fn check_reservation(world: &World, ledger: &Ledger, number: usize, operation: &
     if scenario.family != Family::Crowd || operation.plan.kind != Kind::Exclusive {
         return;
     }
-    let name = operation.plan.names[0];
+    let name = operation.plan.name();
     let since = world.now().saturating_sub(TURN + scenario.clock_margin() * 2 + scenario.call_time() * 4);
     let is_overdue = ledger.busy_until(name).max(operation.started_at) < since
         && !world.has_host_faults_since(ledger.clients[operation.client].host, since);

@@ -41,7 +41,8 @@ impl Load {
     }
 
     pub(crate) fn has_other_writer(&self, name: &str, client: usize, since: Duration) -> bool {
-        self.writes.get(name).into_iter().flatten().any(|(writer, at)| *writer != client && *at >= since)
+        let Some(writes) = self.writes.get(name) else { return false };
+        writes.iter().any(|(writer, at)| *writer != client && *at >= since)
     }
 
     pub(crate) fn has_queued(&self, host: usize, since: Duration) -> bool {

@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use crate::host::{Config, Hosts};
 use crate::random::{pick, skewed, up_to};
+use crate::scenario::{NEW_SERVICE, OLD_SERVICE};
 
 /// Follows the steps of `docs/migration.md`, and may switch back and forth.
 pub(crate) async fn migrate(hosts: Rc<Hosts>) {
@@ -37,7 +38,8 @@ pub(crate) async fn migrate(hosts: Rc<Hosts>) {
             }
         };
         world.log(&[], format_args!("operator: {}, offset {}", status.phase, status.token_offset));
-        config = Config::One { service: usize::from(!is_back), token_offset: status.token_offset };
+        let service = if is_back { OLD_SERVICE } else { NEW_SERVICE };
+        config = Config::One { service, token_offset: status.token_offset };
     }
     if rng.bool() {
         deploy(config, rng).await;

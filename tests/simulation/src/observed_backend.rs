@@ -16,28 +16,28 @@ use crate::period_checks;
 use crate::safety::{self, Request};
 use crate::services::{FORCE_RELEASE, Network, Service};
 
-pub(crate) struct Observed {
+pub(crate) struct ObservedBackend {
     pub(crate) network: Arc<Network>,
     pub(crate) service: Service,
     pub(crate) backend: Box<dyn Backend>,
 }
 
-impl Observed {
-    /// Returns the number of `claim`, and the response to `call`.
+impl ObservedBackend {
+    /// Registers `claim`, checks and logs the request, and then awaits `call` and logs its response.
     async fn observe<T: Sync>(
         &self,
         request: Request,
         claim: &Claim,
         call: impl Future<Output = Result<T>>,
         describe: fn(&T) -> String,
-    ) -> (usize, Result<T>) {
+    ) -> Result<T> {
         let Network { world, host, service, .. } = &*self.network;
         let name = claim.name.as_str();
         let number = world.ledger().register(claim, self.network.client, world.now());
         let operation = world.ledger().claims[number].operation;
-        let log = |text: fmt::Arguments<'_>| {
-            let operation = display_fn(|f| operation.map_or(Ok(()), |operation| write!(f, " op {operation}")));
-            world.log(&[name], format_args!("host {host}{operation} claim {number}: {text}"));
+        let log = |text: fmt::Arguments<'_>| match operation {
+            Some(operation) => world.log(&[name], format_args!("host {host} op {operation} claim {number}: {text}")),
+            None => world.log(&[name], format_args!("host {host} claim {number}: {text}")),
         };
         log(format_args!("{request:?} {name} at service {service}"));
         safety::check_request(world, *service, number, request, claim);
@@ -46,22 +46,25 @@ impl Observed {
             Ok(response) => log(format_args!("  -> {}", display_fn(|f| f.write_str(&describe(response))))),
             Err(error) => log(format_args!("  -> {}: {error}", error.kind())),
         }
-        (number, response)
+        response
     }
 
     /// Raises `name`, the takeover mark of `lock`.
     async fn raise_mark(&self, lock: &LockName, name: &LockName, to: u64) -> Result<u64> {
         let Network { world, client, host, service, .. } = &*self.network;
         let response = AssertUnwindSafe(self.backend.raise_watermark(name, to)).catch_unwind().await;
-        let mark = response.unwrap_or_else(|panic| {
-            for record in &mut world.ledger().claims {
-                if record.client == *client && record.name() == lock {
-                    record.has_panicked = true;
-                    record.is_abandoned |= record.has_sent_release();
+        let mark = match response {
+            Ok(result) => result?,
+            Err(panic) => {
+                for record in &mut world.ledger().claims {
+                    if record.client == *client && record.name() == lock {
+                        record.has_panicked = true;
+                        record.is_abandoned |= record.has_sent_release();
+                    }
                 }
+                resume_unwind(panic)
             }
-            resume_unwind(panic)
-        })?;
+        };
         world
             .log(&[lock.as_str()], format_args!("host {host}: has raised {name} to {to} at service {service}: {mark}"));
         if self.network.suffers(Fault::LostGrant) {
@@ -81,7 +84,7 @@ impl Observed {
 }
 
 #[async_trait]
-impl Backend for Observed {
+impl Backend for ObservedBackend {
     fn capabilities(&self) -> Capabilities {
         self.backend.capabilities()
     }
@@ -91,7 +94,7 @@ impl Backend for Observed {
             Attempt::Granted(grant) => format!("granted for {:?}, token {}", grant.ttl, grant.token),
             Attempt::Contended(_) => "contended".to_owned(),
         };
-        let (_, response) = self.observe(Request::Acquire, claim, self.acquire_unless_cancelled(claim), describe).await;
+        let response = self.observe(Request::Acquire, claim, self.acquire_unless_cancelled(claim), describe).await;
         if matches!(response, Ok(Attempt::Granted(_))) && self.network.suffers(Fault::LostGrant) {
             self.service.lose_grants(&claim.name);
         }
@@ -107,13 +110,14 @@ impl Backend for Observed {
             Extension::Extended { ttl, .. } => format!("extended to {ttl:?}"),
             Extension::Lost => "lost".to_owned(),
         };
-        self.observe(Request::Extend, claim, self.backend.extend(claim), describe).await.1
+        self.observe(Request::Extend, claim, self.backend.extend(claim), describe).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
         let Network { world, service, .. } = &*self.network;
         let describe = |release: &Release| format!("{release:?}");
-        let (number, response) = self.observe(Request::Release, claim, self.backend.release(claim), describe).await;
+        let response = self.observe(Request::Release, claim, self.backend.release(claim), describe).await;
+        let number = world.ledger().number_of(claim.owner).expect("each claim is registered");
         match &response {
             Ok(_) => safety::check_released(world, *service, number),
             Err(error) => world.ledger().claims[number].is_abandoned |= error.kind() == ErrorKind::Denied,
@@ -180,7 +184,7 @@ impl Backend for Observed {
     }
 }
 
-impl fmt::Debug for Observed {
+impl fmt::Debug for ObservedBackend {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Observed").field("client", &self.network.client).finish_non_exhaustive()
     }

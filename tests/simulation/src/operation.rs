@@ -38,7 +38,7 @@ impl Operation {
     }
 
     pub(crate) fn name(&self) -> &'static str {
-        self.plan.names[0]
+        self.plan.name()
     }
 
     /// Selects between two methods with the same behavior.
@@ -64,7 +64,8 @@ impl Operation {
             let deadline = safety::check_deadline(&self.world, claim, lease);
             spawn_local(follow_lease(Arc::clone(&self.world), claim, Arc::clone(lease), deadline, self.plan.min_hold));
         }
-        self.end_wait(Ok(true));
+        let has_lease = Ok(true);
+        self.end_wait(has_lease);
     }
 
     /// Works in a body that is dropped when a lease is lost.
@@ -74,11 +75,17 @@ impl Operation {
         self.check(leases.iter().all(|lease| lease.is_held()), "still works after the loss of its lease");
     }
 
-    /// Records whether the wait has ended with a lease. Only the first call counts.
-    pub(crate) fn end_wait(&self, outcome: Result<bool, &Error>) {
+    /// Ends the wait with the `result` of the API call, unless the operation has received a lease before.
+    pub(crate) fn end_wait_without_lease<T>(&self, result: &Result<T>) {
+        let has_lease = result.as_ref().map(|_| false);
+        self.end_wait(has_lease);
+    }
+
+    /// Checks and records the end of the wait. Only the first call counts.
+    fn end_wait(&self, has_lease: Result<bool, &Error>) {
         let is_waiting = self.world.ledger().operations[self.number].wait_ended_at.is_none();
         if is_waiting && self.plan.kind.acquires() {
-            liveness::check_wait(&self.world, self.number, outcome);
+            liveness::check_wait(&self.world, self.number, has_lease);
             liveness::check_fairness(&self.world, self.number);
             self.world.ledger().operations[self.number].wait_ended_at = Some(self.world.now());
         }
@@ -92,7 +99,7 @@ impl Operation {
             None => self.log(format_args!("is cancelled")),
         }
         if let Some(result) = &result {
-            self.end_wait(result.as_ref().map(|()| false));
+            self.end_wait_without_lease(result);
         }
         let record = &mut self.world.ledger().operations[self.number];
         record.wait_ended_at.get_or_insert(self.world.now());

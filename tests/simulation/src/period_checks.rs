@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lock_core::{Lease, LockName};
 
-use crate::ledger::{ClaimRecord, Ledger, Raise};
+use crate::ledger::{ClaimRecord, JobPeriod, Ledger, Raise};
 use crate::liveness::POLL_INTERVAL;
 use crate::operation::Operation;
 use crate::plan::Wait;
@@ -17,11 +17,17 @@ use crate::world::World;
 pub(crate) fn record_raise(world: &World, client: usize, name: &LockName, to: u64) -> usize {
     let ledger = &mut *world.ledger();
     let name = name.to_string();
-    let is_of_job = |claim: &&ClaimRecord| {
-        claim.client == client && ledger.plan_of(claim).is_some_and(|plan| plan.watermark() == name)
+    let holds_job_lock = |claim: &&ClaimRecord| {
+        claim.client == client
+            && claim.first_granted_at.is_some()
+            && !claim.has_sent_release()
+            && ledger.plan_of(claim).is_some_and(|plan| plan.watermark() == name)
     };
-    let holders = ledger.claims.iter().filter(|claim| claim.first_granted_at.is_some() && !claim.has_sent_release());
-    let operation = if let [holder] = Vec::from_iter(holders.filter(is_of_job))[..] { holder.operation } else { None };
+    let holders = Vec::from_iter(ledger.claims.iter().filter(holds_job_lock));
+    let operation = match holders.as_slice() {
+        [only_holder] => only_holder.operation,
+        _ => None,
+    };
     ledger.raises.push(Raise { name, to, operation, sent_at: world.now(), confirmed_at: None });
     ledger.raises.len() - 1
 }
@@ -40,8 +46,11 @@ pub(crate) fn check_start(op: &Operation, period: u64, lease: &Lease) {
     let claim = &ledger.claims[ledger.number_of(lease.owner()).expect("a lease needs a request")];
     let recorded_at = raises(ledger, op, period).filter_map(|raise| raise.confirmed_at).min();
     // In a migration, one confirmed request does not yet record a period.
-    if op.world.scenario.services.len() == 1 {
-        op.check(recorded_at.is_none_or(|at| Some(at) >= claim.first_granted_at), "runs a period that was recorded");
+    if !op.world.scenario.is_migration()
+        && let Some(recorded_at) = recorded_at
+        && let Some(granted_at) = claim.first_granted_at
+    {
+        op.check(recorded_at >= granted_at, "runs a period that was recorded");
     }
     if op.plan.kind == Kind::RunOncePer {
         // Otherwise another holder could have found the period unrecorded too.
@@ -54,7 +63,9 @@ pub(crate) fn check_start(op: &Operation, period: u64, lease: &Lease) {
 
 /// Records that `op` has started its job, or has succeeded if only a success counts.
 pub(crate) fn check_once(op: &Operation, period: u64) {
-    if let Some(earlier) = op.world.ledger().periods.insert((op.name(), op.plan.kind, period), op.number) {
+    let job_period = JobPeriod { lock: op.name(), kind: op.plan.kind, start: period };
+    let earlier_run = op.world.ledger().periods.insert(job_period, op.number);
+    if let Some(earlier) = earlier_run {
         op.world.fail(Some(op.name()), format!("ops {earlier} and {} have both run the period {period}", op.number));
     }
 }
@@ -80,17 +91,17 @@ pub(crate) fn check_skip(op: &Operation, period: u64, waits_until: Duration, end
     op.check(has_cause, "has skipped its period without a cause");
 }
 
-/// Checks a loop at the end of `period`, in which it has run `during` this time.
+/// Checks a loop at the end of `period`. `during` is the part of the period in which the loop was running.
 pub(crate) fn check_loop(op: &Operation, period: u64, during: Range<Duration>) {
     let ledger = op.world.ledger();
     let record = &ledger.operations[op.number];
-    // From then on, it would have had the time to find the lock free, and to record the period.
+    // The latest time at which the loop could still have found the lock free and recorded the period.
     let last_chance = during.end.saturating_sub(poll_time(&op.world));
-    let has_takeovers = !op.world.scenario.takeover_delays.is_empty();
+    let has_takeovers = op.world.scenario.has_takeover_delays();
     let is_working_or_lost = |claim: &ClaimRecord| {
         // `min_hold` also applies to a run that is skipped under the lock.
         let may_hold = claim.lease.is_some() || !op.plan.min_hold.is_zero() || has_takeovers;
-        (may_hold && claim.busy_until() >= last_chance) || claim.force_released_at >= Some(during.start)
+        (may_hold && claim.busy_until() >= last_chance) || claim.force_released_at.is_some_and(|at| at >= during.start)
     };
     let has_cause = last_chance <= during.start
         || is_recorded_by_another(&ledger, op, period)
@@ -105,7 +116,8 @@ pub(crate) fn check_loop(op: &Operation, period: u64, during: Range<Duration>) {
     );
 }
 
-/// If the other operation has not run the job, it needs a cause of its own.
+/// Returns whether another operation has recorded `period`. If that one has not run the job, its own check needs a
+/// cause.
 fn is_recorded_by_another(ledger: &Ledger, op: &Operation, period: u64) -> bool {
     raises(ledger, op, period).any(|raise| raise.operation != Some(op.number))
 }

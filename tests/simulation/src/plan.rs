@@ -22,6 +22,16 @@ pub(crate) enum Wait {
     Unlimited,
 }
 
+impl Wait {
+    pub(crate) fn limit(self) -> Duration {
+        match self {
+            Self::None => Duration::ZERO,
+            Self::For(limit) => limit,
+            Self::Unlimited => Duration::MAX,
+        }
+    }
+}
+
 /// How a holder ends its hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
@@ -86,13 +96,16 @@ impl Plan {
             wait: if has_options { pick(rng, &[Wait::None, limited, Wait::Unlimited]) } else { Wait::Unlimited },
             auto_extend: !(has_options && chance(rng, 15)),
             min_hold,
-            max_hold: (has_options && chance(rng, 15)).then_some(max_hold),
+            max_hold: if has_options && chance(rng, 15) { Some(max_hold) } else { None },
             work: if chance(rng, 15) { ttl * 3 } else { skewed(rng, ttl * 2) },
             is_loop: false,
             manual_extensions: pick(rng, &[0, 0, 0, 1, 3]),
             ending: pick(rng, &[Ending::Drop, Ending::Release, Ending::Finish, Ending::Run]),
-            interruption: (scenario.has_interruptions && chance(rng, 40)).then(|| interruption(rng, ttl)),
+            interruption: None,
         };
+        if scenario.has_interruptions && chance(rng, 40) {
+            plan.interruption = Some(interruption(rng, ttl));
+        }
         if scenario.family != Family::Near {
             plan.is_loop = kind.is_periodic() && chance(rng, 30);
         }
@@ -103,13 +116,18 @@ impl Plan {
         plan
     }
 
+    /// Returns the name of the lock or semaphore, or of the first lock of a set.
+    pub(crate) fn name(&self) -> &'static str {
+        self.names[0]
+    }
+
     pub(crate) fn job(&self) -> String {
         format!("{:?}", self.kind)
     }
 
     /// Returns the name of the watermark that records the periods of its job.
     pub(crate) fn watermark(&self) -> String {
-        format!("{}/job/{}", self.names[0], self.job())
+        format!("{}/job/{}", self.name(), self.job())
     }
 
     /// Returns whether the task itself may delay the operation.
@@ -148,7 +166,12 @@ impl fmt::Display for Plan {
         if !self.min_hold.is_zero() {
             write!(f, ", min_hold {:?}", self.min_hold)?;
         }
-        self.max_hold.map_or(Ok(()), |max_hold| write!(f, ", max_hold {max_hold:?}"))?;
-        self.interruption.map_or(Ok(()), |interruption| write!(f, ", {interruption:?}"))
+        if let Some(max_hold) = self.max_hold {
+            write!(f, ", max_hold {max_hold:?}")?;
+        }
+        if let Some(interruption) = self.interruption {
+            write!(f, ", {interruption:?}")?;
+        }
+        Ok(())
     }
 }

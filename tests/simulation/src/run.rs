@@ -12,8 +12,13 @@ use tokio::time::{advance, sleep, timeout};
 
 use crate::host::Hosts;
 use crate::seed::Seed;
+use crate::trace::Events;
 use crate::world::World;
 use crate::{host_faults, liveness, migration, orders, workload};
+
+// How many operations each task runs in each phase.
+const OPERATIONS_DURING_FAULTS: usize = 3;
+const OPERATIONS_AFTER_FAULTS: usize = 1;
 
 thread_local! {
     /// The world of the run on this thread.
@@ -21,11 +26,11 @@ thread_local! {
 }
 
 /// Returns the world as the run has left it.
-pub(crate) fn run(seed: Seed, records_events: bool) -> Arc<World> {
+pub(crate) fn run(seed: Seed, events: Events) -> Arc<World> {
     report_panics();
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     LocalSet::new().block_on(&runtime, async {
-        let world = Arc::new(World::new(seed, records_events));
+        let world = Arc::new(World::new(seed, events));
         CURRENT.set(Some(Arc::clone(&world)));
         tokio::select! {
             biased;
@@ -37,7 +42,7 @@ pub(crate) fn run(seed: Seed, records_events: bool) -> Arc<World> {
     })
 }
 
-/// Makes a panic during a run a violation. The runtime would otherwise hide that of a background task.
+/// Reports a panic during a run as a violation. The runtime would otherwise hide the panic of a background task.
 fn report_panics() {
     static INSTALL: Once = Once::new();
     INSTALL.call_once(|| {
@@ -53,9 +58,9 @@ async fn run_phases(world: Arc<World>) {
     let scenario = &world.scenario;
     let hosts = Rc::new(Hosts::new(&world));
     let monitor = spawn_local(monitor(Arc::clone(&world)));
-    let mut tasks = start_tasks(&hosts, 3);
+    let mut tasks = start_tasks(&hosts, OPERATIONS_DURING_FAULTS);
     tasks.push(spawn_local(host_faults::inject_faults(Rc::clone(&hosts))));
-    if scenario.services.len() > 1 {
+    if scenario.is_migration() {
         tasks.push(spawn_local(migration::migrate(Rc::clone(&hosts))));
     }
     if let Some(interval) = scenario.order_interval {
@@ -70,7 +75,7 @@ async fn run_phases(world: Arc<World>) {
         // Each client then sweeps the unused records, while the next operations use them again.
         advance(Duration::from_secs(16 * 60)).await;
     }
-    finish(&world, start_tasks(&hosts, 1)).await;
+    finish(&world, start_tasks(&hosts, OPERATIONS_AFTER_FAULTS)).await;
 
     sleep(scenario.settling_time()).await;
     monitor.abort();
@@ -96,7 +101,7 @@ async fn finish(world: &World, tasks: Vec<JoinHandle<()>>) {
         return;
     }
     match world.ledger().operations.iter().enumerate().find(|(_, operation)| operation.ended_at.is_none()) {
-        Some((number, operation)) => world.fail(Some(operation.plan.names[0]), format!("op {number} never ends")),
+        Some((number, operation)) => world.fail(Some(operation.plan.name()), format!("op {number} never ends")),
         None => world.fail(None, "the operator's work never ends".to_owned()),
     }
 }
@@ -119,9 +124,9 @@ fn check_nothing_remains(hosts: &Hosts) {
             world.fail(name, format!("the lease of claim {number} remains in memory"));
         }
     }
-    for (host, client) in &*hosts.clients.borrow() {
+    for client in &*hosts.clients.borrow() {
         if let Some(what) = client.locks.leftover() {
-            world.fail(None, format!("{what} remains in a client of host {host}"));
+            world.fail(None, format!("{what} remains in a client of host {}", client.host));
         }
     }
 }

@@ -1,13 +1,13 @@
-//! What must never happen, whatever the faults. Only a force-release excuses a lease, and only that one. With a
-//! takeover delay, not even that excuses an overlap.
+//! What must never happen, whatever the faults. Only a lease that was force-released is exempt from these checks. With
+//! a takeover delay, even such a lease must not overlap another.
 use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{Claim, Lease, LeaseState, LockName};
 
-use crate::ledger::{ClaimRecord, LeaseRecord};
-use crate::plan::Wait;
-use crate::scenario::{Kind, Queue};
+use crate::ledger::{ClaimRecord, LeaseRecord, Ledger};
+use crate::plan::Plan;
+use crate::scenario::{Kind, NEW_SERVICE, Queue};
 use crate::world::{World, check};
 
 /// No workload needs this many requests. Without the limit, a busy loop would keep the paused clock from advancing.
@@ -37,18 +37,26 @@ pub(crate) fn check_request(world: &World, service: usize, number: usize, reques
         return;
     }
     check!(world, name, record.held_lease().is_none(), "claim {number} is released while its lease is valid");
+    check_min_hold(world, ledger, number);
+    ledger.claims[number].stored[service].release_sent_at.get_or_insert(world.now());
+}
+
+/// Checks that a client sends the release of claim `number` only after `min_hold`, if it was able to keep the lock.
+fn check_min_hold(world: &World, ledger: &Ledger, number: usize) {
+    let record = &ledger.claims[number];
+    let Some(lease) = record.lease.as_ref().and_then(|received| received.lease.upgrade()) else { return };
+    let Some(plan) = ledger.plan_of(record) else { return };
+    let Some(granted_at) = record.first_granted_at else { return };
     let client = &ledger.clients[record.client];
-    if let Some(lease) = record.lease.as_ref().and_then(|lease| lease.lease.upgrade())
-        && let (Some(plan), Some(granted_at)) = (ledger.plan_of(record), record.first_granted_at)
-        && lease.state() == LeaseState::Released
+    let could_keep_lock = lease.state() == LeaseState::Released
         && plan.auto_extend
         && client.closed_at.is_none()
         && record.force_released_at.is_none()
-        && world.is_healthy(client.host, granted_at)
-    {
+        && world.is_healthy(client.host, granted_at);
+    if could_keep_lock {
+        let name = record.name().as_str();
         check!(world, name, world.now() >= granted_at + plan.min_hold, "claim {number} is released before min_hold");
     }
-    ledger.claims[number].stored[service].release_sent_at.get_or_insert(world.now());
 }
 
 /// Checks a release that the backend has confirmed.
@@ -66,8 +74,9 @@ pub(crate) fn check_watch(world: &World, service: usize, claim: &Claim) {
     if let Some(number) = ledger.number_of(claim.owner) {
         let record = &ledger.claims[number];
         // In a migration, a failing acquire releases the old service's lock by itself, before the core knows of that.
-        let is_rollback =
-            world.scenario.services.len() > 1 && record.lease.is_none() && record.stored[1].release_sent_at.is_none();
+        let is_rollback = world.scenario.is_migration()
+            && record.lease.is_none()
+            && record.stored[NEW_SERVICE].release_sent_at.is_none();
         let was_released = record.stored[service].release_sent_at.is_some() && !is_rollback;
         check!(world, claim.name.as_str(), !was_released, "claim {number} starts a watch after its release");
     }
@@ -82,41 +91,14 @@ pub(crate) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease
     let plan = &ledger.operations[operation].plan;
     world.log(&[name], format_args!("op {operation}: holds {name} by claim {number}, token {token}"));
     check!(world, name, lease.is_held(), "op {operation} has received a lease that had ended");
-    if !world.scenario.takeover_delays.is_empty() {
-        let other = ledger.claims.iter().position(|other| other.name() == lease.name() && other.held_lease().is_some());
-        if let Some(other) = other {
-            world.fail(Some(name), format!("claims {other} and {number} both hold {name}, despite the takeover delay"));
-        }
-    }
-    if ledger.claims[number].force_released_at.is_none() {
-        for (other, record) in ledger.claims.iter().enumerate() {
-            let Some(earlier) = record.lease.as_ref().filter(|_| record.conflicts_with(lease.name(), lease.mode()))
-            else {
-                continue;
-            };
-            check!(world, name, record.protected_lease().is_none(), "claims {other} and {number} both hold {name}");
-            check!(world, name, token > earlier.token, "token {token} follows {} of claim {other}", earlier.token);
-        }
-    }
+    check_mutual_exclusion(world, ledger, number, lease);
     // With one holder for each slot, this limits the number of permits.
     if plan.kind == Kind::Permit {
         let is_own_slot = |slot| slot < plan.permits && name.ends_with(&format!("/permit/{slot}"));
         check!(world, name, lease.slot().is_some_and(is_own_slot), "{name} is not one of {} permits", plan.permits);
     }
-    let queues = |kind, wait| kind == Kind::Exclusive && !matches!(wait, Wait::None | Wait::For(Duration::ZERO));
-    // An operation that loses its grant during a takeover queues again.
-    let has_restarted = |earlier| !world.scenario.takeover_delays.is_empty() && ledger.last_grant_to(earlier).is_some();
-    let overtaken = ledger.operations[..operation].iter().enumerate().position(|(index, earlier)| {
-        earlier.wait_ended_at.is_none()
-            && !has_restarted(index)
-            && earlier.client == ledger.operations[operation].client
-            && earlier.plan.names == plan.names
-            && earlier.plan.interruption.is_none()
-            && queues(earlier.plan.kind, earlier.plan.wait)
-    });
-    if let Some(earlier) = overtaken.filter(|_| queues(plan.kind, plan.wait)) {
-        world.fail(Some(name), format!("op {operation} has overtaken op {earlier} of the same client"));
-    }
+    check_local_order(world, ledger, operation, name);
+
     ledger.claims[number].lease = Some(LeaseRecord {
         lease: Arc::downgrade(lease),
         token,
@@ -127,6 +109,54 @@ pub(crate) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease
     number
 }
 
+/// Checks that the new `lease` of claim `number` overlaps no conflicting lease, and has a higher token than each.
+fn check_mutual_exclusion(world: &World, ledger: &Ledger, number: usize, lease: &Lease) {
+    let name = lease.name().as_str();
+    let token = lease.token();
+    if world.scenario.has_takeover_delays() {
+        let other = ledger.claims.iter().position(|other| other.name() == lease.name() && other.held_lease().is_some());
+        if let Some(other) = other {
+            world.fail(Some(name), format!("claims {other} and {number} both hold {name}, despite the takeover delay"));
+        }
+    }
+
+    if ledger.claims[number].force_released_at.is_some() {
+        return;
+    }
+    for (other, record) in ledger.claims.iter().enumerate() {
+        let Some(earlier) = &record.lease else { continue };
+        if record.conflicts_with(lease.name(), lease.mode()) {
+            check!(world, name, record.protected_lease().is_none(), "claims {other} and {number} both hold {name}");
+            check!(world, name, token > earlier.token, "token {token} follows {} of claim {other}", earlier.token);
+        }
+    }
+}
+
+/// Checks that `operation`, which has acquired `name`, has not overtaken an earlier waiter of the same client.
+fn check_local_order(world: &World, ledger: &Ledger, operation: usize, name: &str) {
+    let current = &ledger.operations[operation];
+    if !waits_in_order(&current.plan) {
+        return;
+    }
+    for (number, earlier) in ledger.operations[..operation].iter().enumerate() {
+        let is_in_same_queue = earlier.wait_ended_at.is_none()
+            && earlier.client == current.client
+            && earlier.plan.names == current.plan.names
+            && earlier.plan.interruption.is_none()
+            && waits_in_order(&earlier.plan);
+        if !is_in_same_queue {
+            continue;
+        }
+        // An operation that loses its grant during a takeover queues again.
+        let has_restarted = world.scenario.has_takeover_delays() && ledger.last_grant_to(number).is_some();
+        check!(world, name, has_restarted, "op {operation} has overtaken op {number} of the same client");
+    }
+}
+
+fn waits_in_order(plan: &Plan) -> bool {
+    plan.kind == Kind::Exclusive && !plan.wait.limit().is_zero()
+}
+
 /// Checks the deadline of a valid lease, whenever it has moved. Returns it in the world's time.
 pub(crate) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Duration {
     let name = lease.name().as_str();
@@ -135,12 +165,15 @@ pub(crate) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Dur
     let record = &ledger.claims[number];
     let received = record.lease.as_ref().expect("the lease is recorded");
     check!(world, name, !received.has_expired, "the lease of claim {number} is valid again after it had expired");
+
     let plan = ledger.plan_of(record).expect("only operations receive leases");
     let length = deadline - received.received_at;
     check!(world, name, plan.max_hold.is_none_or(|max| length <= max), "claim {number} outlasts its max_hold");
+
     let may_be_extended = plan.auto_extend || plan.manual_extensions > 0;
     let longest = plan.ttl + world.scenario.clock_margin() * 2;
     check!(world, name, may_be_extended || length < longest, "claim {number} is extended without auto_extend");
+
     let limit = world.scenario.ttl_limit(ledger.clients[record.client].host);
     check!(world, name, lease.remaining() <= limit, "the lease of claim {number} exceeds its takeover delay");
     check_within_grant(world, number, record, lease);
@@ -153,7 +186,7 @@ pub(crate) fn check_within_grant(world: &World, number: usize, record: &ClaimRec
     let name = lease.name().as_str();
     let deadline = world.now() + lease.remaining();
     let expiry = record.stored.iter().filter_map(|stored| stored.granted_until).min().unwrap_or_default();
-    // It would have to hold even if the service's clock ran 0.1 % faster.
+    // The lease must end first even if the service's clock runs 0.1 % faster.
     check!(
         world,
         name,

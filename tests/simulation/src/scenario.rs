@@ -12,6 +12,10 @@ use crate::seed::Family;
 /// The longest backoff of a client, with time for a few round trips.
 const LONGEST_BACKOFF: Duration = Duration::from_millis(2100);
 
+// The indexes of the two services of a migration.
+pub(crate) const OLD_SERVICE: usize = 0;
+pub(crate) const NEW_SERVICE: usize = 1;
+
 /// What one operation of a task does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Kind {
@@ -66,12 +70,12 @@ pub(crate) struct Scenario {
     pub(crate) op_timeout: Duration,
     /// The shortest time that a message takes, for each host and for a migration's operator.
     pub(crate) distances: Vec<Duration>,
-    /// How much longer it can take without a fault.
+    /// How much longer a message can take without a fault.
     pub(crate) jitter: Duration,
     /// A service handles one request at a time, so this limits its capacity.
     pub(crate) time_per_request: Duration,
     pub(crate) order_interval: Option<Duration>,
-    /// For each host, or empty.
+    /// The takeover delay of each host. Empty if the clients have none.
     pub(crate) takeover_delays: Vec<Duration>,
     /// Two services mean a migration.
     pub(crate) services: Vec<Behavior>,
@@ -91,9 +95,19 @@ impl Scenario {
         farthest + self.jitter + self.time_per_request * USUAL_QUEUE
     }
 
-    /// Returns how long a call takes without a fault. On a store it reads and writes, after an earlier batch has.
+    /// Returns how long a call takes without a fault. On a store that is four round trips: the read and the write of an
+    /// earlier batch, and then its own.
     pub(crate) fn call_time(&self) -> Duration {
-        self.latency() * if self.store().is_some() { 8 } else { 2 }
+        let messages = if self.store().is_some() { 8 } else { 2 };
+        self.latency() * messages
+    }
+
+    pub(crate) fn is_migration(&self) -> bool {
+        self.services.len() > 1
+    }
+
+    pub(crate) fn has_takeover_delays(&self) -> bool {
+        !self.takeover_delays.is_empty()
     }
 
     pub(crate) fn store(&self) -> Option<Properties> {
@@ -141,7 +155,7 @@ impl Scenario {
     }
 
     pub(crate) fn has_force_releases(&self) -> bool {
-        let mut faults = self.faults.0.iter().map(|episode| episode.fault);
+        let mut faults = self.faults.episodes.iter().map(|episode| episode.fault);
         self.kinds.contains(&Kind::ForceRelease)
             || faults.any(|fault| matches!(fault, Fault::ForceRelease | Fault::LostGrant))
     }

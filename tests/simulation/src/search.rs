@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::run::run;
 use crate::seed::Seed;
+use crate::trace::Events;
 
 pub(crate) const SEED_VARIABLE: &str = "LOCK_SIMULATION_SEED";
 
@@ -16,14 +17,13 @@ const HANG_LIMIT: Duration = Duration::from_secs(60);
 pub(crate) fn search(seeds: impl IntoIterator<Item = Seed>) {
     let seeds = Vec::from_iter(seeds);
     let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    let results = Vec::from_iter((0..threads).map(|index| {
-        let (sender, results) = mpsc::channel();
-        let share = Vec::from_iter(seeds.iter().copied().skip(index).step_by(threads));
-        thread::spawn(move || {
-            share.into_iter().try_for_each(|seed| sender.send(run(seed, false).trace().violation.is_none()))
-        });
-        results
-    }));
+    // The threads get the seeds in turn, so their results can be read in the order of the seeds.
+    let mut results = Vec::new();
+    for index in 0..threads {
+        let share = seeds.iter().copied().skip(index).step_by(threads).collect();
+        results.push(run_on_new_thread(share));
+    }
+
     for (index, seed) in seeds.iter().enumerate() {
         let report = match results[index % threads].recv_timeout(HANG_LIMIT) {
             Ok(true) => continue,
@@ -39,9 +39,23 @@ pub(crate) fn search(seeds: impl IntoIterator<Item = Seed>) {
     }
 }
 
+/// Returns a channel that reports for each seed whether it has passed.
+fn run_on_new_thread(seeds: Vec<Seed>) -> mpsc::Receiver<bool> {
+    let (sender, results) = mpsc::channel();
+    thread::spawn(move || {
+        for seed in seeds {
+            let has_passed = run(seed, Events::Discarded).trace().violation.is_none();
+            if sender.send(has_passed).is_err() {
+                return;
+            }
+        }
+    });
+    results
+}
+
 /// Repeats a failed run, this time with its events.
 fn explain(seed: Seed) -> String {
-    let world = run(seed, true);
+    let world = run(seed, Events::Recorded);
     let trace = world.trace();
     match &trace.violation {
         Some(violation) => format!("{}\n{}{violation}", world.scenario, trace.excerpt()),

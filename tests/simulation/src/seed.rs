@@ -33,32 +33,46 @@ impl Family {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seed(pub(crate) Family, pub(crate) u64);
+pub(crate) struct Seed {
+    pub(crate) family: Family,
+    pub(crate) number: u64,
+}
 
 impl Seed {
+    pub(crate) const fn new(family: Family, number: u64) -> Self {
+        Self { family, number }
+    }
+
     /// Returns the seed with this number in a search. Families with long runs get few numbers.
     pub(crate) fn nth(number: u64) -> Self {
-        let family = match number {
-            _ if number % 150 == 149 => Family::Busy,
-            _ if number % 50 == 25 => Family::Crowd,
-            _ => [Family::Near, Family::Far, Family::Record][(number % 3) as usize],
+        let family = if number % 150 == 149 {
+            Family::Busy
+        } else if number % 50 == 25 {
+            Family::Crowd
+        } else {
+            match number % 3 {
+                0 => Family::Near,
+                1 => Family::Far,
+                _ => Family::Record,
+            }
         };
-        Self(family, number)
+        Self::new(family, number)
     }
 
     /// Like [`nth`](Self::nth), for the families with a takeover delay.
     pub(crate) fn nth_takeover(number: u64) -> Self {
-        Self(if number % 4 == 3 { Family::Chain } else { Family::Takeover }, number)
+        let family = if number % 4 == 3 { Family::Chain } else { Family::Takeover };
+        Self::new(family, number)
     }
 
     pub(crate) fn rng(self) -> Rng {
-        Rng::with_seed(self.1)
+        Rng::with_seed(self.number)
     }
 }
 
 impl fmt::Display for Seed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.0.name(), self.1)
+        write!(f, "{}-{}", self.family.name(), self.number)
     }
 }
 
@@ -69,6 +83,6 @@ impl FromStr for Seed {
         let invalid = || format!("invalid seed {text:?}: expected a family and a number, such as record-7");
         let (name, number) = text.split_once('-').ok_or_else(invalid)?;
         let family = Family::ALL.into_iter().find(|family| family.name() == name).ok_or_else(invalid)?;
-        Ok(Self(family, number.parse().map_err(|_| invalid())?))
+        Ok(Self::new(family, number.parse().map_err(|_| invalid())?))
     }
 }

@@ -48,21 +48,22 @@ use self::run::run;
 use self::search::{SEED_VARIABLE, search};
 use self::seed::Family::{Crowd, Far, Near, Record, Takeover};
 use self::seed::Seed;
+use self::trace::Events;
 
 /// Each of these seeds finds a rare fault. `scripts/test-mutants` checks that it still does if the fault is restored.
 const KEPT_SEEDS: &[Seed] = &[
-    Seed(Near, 169),                       // no release after a panic
-    Seed(Near, 2736),                      // a timeout is reported as an outage
-    Seed(Near, 24_236),                    // no retry after half a TTL
-    Seed(Near, 74_517),                    // close forgets a lock
-    Seed(Near, 7_869_938_259_501_926_534), // close overlooks a longer grant
-    Seed(Record, 3116),                    // an extension waits for a dead connection
-    Seed(Far, 3_703_731_118_900_011_631),  // a slot between two limits stays free
-    Seed(Far, 1762),                       // an overtaken response prolongs the lease
-    Seed(Crowd, 131),                      // other readers make a reader lose its lease
-    Seed(Crowd, 142),                      // writers overtake a writer
-    Seed(Crowd, 1477),                     // a crashed waiter keeps its turn
-    Seed(Takeover, 41_201),                // a timeout after an interrupted takeover is reported as an outage
+    Seed::new(Near, 169),                       // no release after a panic
+    Seed::new(Near, 2736),                      // a timeout is reported as an outage
+    Seed::new(Near, 24_236),                    // no retry after half a TTL
+    Seed::new(Near, 74_517),                    // close forgets a lock
+    Seed::new(Near, 7_869_938_259_501_926_534), // close overlooks a longer grant
+    Seed::new(Record, 3116),                    // an extension waits for a dead connection
+    Seed::new(Far, 3_703_731_118_900_011_631),  // a slot between two limits stays free
+    Seed::new(Far, 1762),                       // an overtaken response prolongs the lease
+    Seed::new(Crowd, 131),                      // other readers make a reader lose its lease
+    Seed::new(Crowd, 142),                      // writers overtake a writer
+    Seed::new(Crowd, 1477),                     // a crashed waiter keeps its turn
+    Seed::new(Takeover, 41_201),                // a timeout after an interrupted takeover is reported as an outage
 ];
 
 #[test]
@@ -87,21 +88,24 @@ fn new_takeover_seeds() {
     search_new(Seed::nth_takeover);
 }
 
-/// Starts at the seed in the variable, or else at a random one.
+/// Starts at the seed in [`SEED_VARIABLE`], or else at a random one.
 fn search_new(seed: fn(u64) -> Seed) {
-    let first = seeds_from_environment().first().map_or_else(|| fastrand::u64(..u64::MAX / 2), |seed| seed.1);
+    let first = match seeds_from_environment().first() {
+        Some(given) => given.number,
+        None => fastrand::u64(..u64::MAX / 2),
+    };
     println!("starting at seed {}", seed(first));
     search((0..100_000).map(|index| seed(first.wrapping_add(index))));
 }
 
-/// Prints the whole trace of each seed in the variable.
+/// Prints the whole trace of each seed in [`SEED_VARIABLE`].
 #[test]
 #[ignore = "needs LOCK_SIMULATION_SEED"]
 fn replay() {
     let seeds = seeds_from_environment();
     assert!(!seeds.is_empty(), "{SEED_VARIABLE} is not set");
     for seed in seeds {
-        let world = run(seed, true);
+        let world = run(seed, Events::Recorded);
         let trace = world.trace();
         println!("seed {seed}: {}\n{}", world.scenario, trace.all());
         if let Some(violation) = &trace.violation {
@@ -113,19 +117,24 @@ fn replay() {
 #[test]
 fn a_seed_has_the_same_trace_in_two_processes() {
     let seeds = Vec::from_iter((0..50).map(|number| Seed::nth(number).to_string())).join(",");
-    let [first, second] = [(); 2].map(|()| {
-        let mut command = Command::new(env::current_exe().unwrap());
-        command.args(["--ignored", "--exact", "replay", "--nocapture"]).env(SEED_VARIABLE, &seeds);
-        let output = command.output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        // The summary has the duration.
-        String::from_utf8(output.stdout).unwrap().split_once("test result: ").unwrap().0.to_owned()
-    });
+    let first = replay_in_new_process(&seeds);
+    let second = replay_in_new_process(&seeds);
     assert!(first.lines().count() > 5000, "the traces are too short:\n{first}");
     if let Some((one, other)) = first.lines().zip(second.lines()).find(|(one, other)| one != other) {
         panic!("the traces first differ at\n{one}\n{other}");
     }
     assert_eq!(first.len(), second.len());
+}
+
+/// Returns the output of `replay` without the test summary, whose duration varies.
+fn replay_in_new_process(seeds: &str) -> String {
+    let mut command = Command::new(env::current_exe().unwrap());
+    command.args(["--ignored", "--exact", "replay", "--nocapture"]).env(SEED_VARIABLE, seeds);
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    let (traces, _summary) = stdout.split_once("test result: ").unwrap();
+    traces.to_owned()
 }
 
 fn seeds_from_environment() -> Vec<Seed> {

@@ -21,42 +21,56 @@ struct Event {
     text: String,
 }
 
-#[derive(Debug, Default)]
+/// Whether a run records its events. Formatting them would take most of the time of a search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Events {
+    Recorded,
+    Discarded,
+}
+
+#[derive(Debug)]
 pub(crate) struct Trace {
-    /// `None` unless events are recorded. Formatting them would take most of a run's time.
-    events: Option<Vec<Event>>,
+    records_events: bool,
+    events: Vec<Event>,
     pub(crate) violation: Option<Violation>,
 }
 
 impl Trace {
-    pub(crate) fn new(records_events: bool) -> Self {
-        Self { events: records_events.then(Vec::new), ..Self::default() }
+    pub(crate) fn new(events: Events) -> Self {
+        Self { records_events: events == Events::Recorded, events: Vec::new(), violation: None }
     }
 
     pub(crate) fn push(&mut self, at: Duration, locks: &[impl AsRef<str>], text: fmt::Arguments<'_>) {
-        if let (Some(events), None) = (&mut self.events, &self.violation) {
-            let locks = Vec::from_iter(locks.iter().map(|lock| family(lock.as_ref()).to_owned()));
-            events.push(Event { at, locks, text: text.to_string() });
+        if self.records_events && self.violation.is_none() {
+            let locks = Vec::from_iter(locks.iter().map(|lock| base_name(lock.as_ref()).to_owned()));
+            self.events.push(Event { at, locks, text: text.to_string() });
         }
     }
 
     pub(crate) fn all(&self) -> String {
-        self.events.iter().flatten().map(|event| format!("{event}\n")).collect()
+        self.events.iter().map(|event| format!("{event}\n")).collect()
     }
 
     /// Returns the last events that concern the lock of the violation.
     pub(crate) fn excerpt(&self) -> String {
-        let lock = self.violation.as_ref().and_then(|violation| violation.lock.as_deref()).map(family);
-        let is_relevant =
-            |event: &&Event| lock.is_none_or(|lock| event.locks.is_empty() || event.locks.iter().any(|of| of == lock));
-        let events = Vec::from_iter(self.events.iter().flatten().filter(is_relevant));
-        events[events.len().saturating_sub(EXCERPT_LINES)..].iter().map(|event| format!("{event}\n")).collect()
+        let mut events = Vec::from_iter(&self.events);
+        if let Some(Violation { lock: Some(lock), .. }) = &self.violation {
+            events.retain(|event| event.concerns(lock));
+        }
+        let first = events.len().saturating_sub(EXCERPT_LINES);
+        events[first..].iter().map(|event| format!("{event}\n")).collect()
     }
 }
 
 /// Returns the semaphore's name for its gate and slots, and otherwise the lock's own.
-fn family(lock: &str) -> &str {
-    lock.split_once('/').map_or(lock, |(family, _)| family)
+fn base_name(lock: &str) -> &str {
+    lock.split_once('/').map_or(lock, |(base_name, _)| base_name)
+}
+
+impl Event {
+    fn concerns(&self, lock: &str) -> bool {
+        self.locks.is_empty() || self.locks.iter().any(|name| name == base_name(lock))
+    }
 }
 
 impl fmt::Display for Event {

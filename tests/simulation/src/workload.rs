@@ -18,7 +18,7 @@ pub(crate) async fn run_task(hosts: Rc<Hosts>, host: usize, count: usize) {
     let world = &hosts.world;
     let mut rng = world.fork_rng();
     let is_in_crowd = world.scenario.is_in_crowd(host);
-    let longest_gap = world.scenario.ttl / if is_in_crowd { CROWD_SPEEDUP } else { 1 };
+    let longest_gap = if is_in_crowd { world.scenario.ttl / CROWD_SPEEDUP } else { world.scenario.ttl };
     let count = if is_in_crowd { count * 8 } else { count };
     for _ in 0..count {
         if chance(&mut rng, 70) {

@@ -14,7 +14,7 @@ use crate::ledger::Ledger;
 use crate::load::Load;
 use crate::scenario::Scenario;
 use crate::seed::Seed;
-use crate::trace::{Trace, Violation};
+use crate::trace::{Events, Trace, Violation};
 
 /// Everything runs on one thread. The mutexes exist because a backend has to be `Sync`.
 pub(crate) struct World {
@@ -30,17 +30,17 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) fn new(seed: Seed, records_events: bool) -> Self {
+    pub(crate) fn new(seed: Seed, events: Events) -> Self {
         let mut rng = seed.rng();
         // The core takes its jitter from the thread's generator.
         fastrand::seed(rng.u64(..));
         Self {
-            scenario: families::scenario(seed.0, &mut rng),
+            scenario: families::scenario(seed.family, &mut rng),
             clock: Clock::tokio(),
             rng: Mutex::new(rng),
             ledger: Mutex::default(),
             load: Mutex::default(),
-            trace: Mutex::new(Trace::new(records_events)),
+            trace: Mutex::new(Trace::new(events)),
             resumed: Notify::new(),
             failed: Notify::new(),
         }
@@ -50,7 +50,7 @@ impl World {
         self.clock.now().since_boot()
     }
 
-    /// Sleeps until `time`. Unlike for tokio's timers, a suspend counts.
+    /// Sleeps until `time`. Unlike tokio's timers, this counts the time of a suspend.
     pub(crate) async fn sleep_until(&self, time: Duration) {
         while time > self.now() {
             let _ = timeout(time - self.now(), self.resumed.notified()).await;
@@ -94,7 +94,11 @@ impl World {
         self.scenario.faults.between(since, self.now()).next().is_some()
     }
 
-    /// Also counts an earlier fault from which `host` may not have recovered by `since`.
+    pub(crate) fn was_paused_since(&self, since: Duration) -> bool {
+        self.scenario.faults.last_pause(since, self.now()).is_some()
+    }
+
+    /// Returns whether a fault has affected `host` since `since`, or so shortly before that it may not have recovered.
     pub(crate) fn has_host_faults_since(&self, host: usize, since: Duration) -> bool {
         let from = since.saturating_sub(self.scenario.recovery_time());
         self.scenario.faults.between(from, self.now()).any(|episode| episode.affects(host))

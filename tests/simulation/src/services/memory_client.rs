@@ -9,7 +9,7 @@ use lock_core::{
 };
 
 use super::memory_server::{MemoryServer, ready};
-use super::network::Network;
+use super::network::{Arrival, Duplicates, Network};
 use crate::faults::Fault;
 use crate::safety::Request;
 
@@ -32,19 +32,25 @@ impl MemoryClient {
             let number = ledger.number_of(claim.owner).expect("each claim is registered");
             let record = &mut ledger.claims[number];
             record.claim.ttl = claim.ttl;
-            record.has_panicked |= fate.fault == Some(Fault::Panic);
-            record.is_abandoned |= request == Request::Release && fate.fault == Some(Fault::Panic);
+            if fate.fault == Some(Fault::Panic) {
+                record.has_panicked = true;
+                if request == Request::Release {
+                    record.is_abandoned = true;
+                }
+            }
             number
         };
         let server = Arc::clone(&self.server);
-        let handle = move |is_late: bool| {
-            if is_late && request != Request::Release {
+        let handle = move |arrival: Arrival| {
+            if arrival == Arrival::AfterCall && request != Request::Release {
                 server.world.ledger().claims[number].had_late_request = true;
                 server.world.log(&[claim.name.as_str()], format_args!("claim {number}: a late {request:?} arrives"));
             }
             handle(&server, number, &claim)
         };
-        self.network.call(fate, request != Request::Acquire, handle).await
+        let duplicates =
+            if request == Request::Acquire { Duplicates::BeforeResponse } else { Duplicates::AfterResponse };
+        self.network.call(fate, duplicates, handle).await
     }
 
     async fn call<T: Send + 'static>(
@@ -54,7 +60,8 @@ impl MemoryClient {
     ) -> Result<T> {
         let server = Arc::clone(&self.server);
         let name = name.clone();
-        self.network.call(self.network.fate_of_call(name.as_str()), true, move |_| handle(&server, &name)).await
+        let fate = self.network.fate_of_call(name.as_str());
+        self.network.call(fate, Duplicates::AfterResponse, move |_| handle(&server, &name)).await
     }
 
     async fn subscribe(&self, watch: impl Future<Output = ()>) {
@@ -122,7 +129,7 @@ impl Backend for MemoryClient {
         let server = Arc::clone(&self.server);
         let after = after.cloned();
         let handle = move |_| ready(server.memory.list_watermarks(after.as_ref()));
-        self.network.call(self.network.fate_of_call("a listing"), true, handle).await
+        self.network.call(self.network.fate_of_call("a listing"), Duplicates::AfterResponse, handle).await
     }
 }
 

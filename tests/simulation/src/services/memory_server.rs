@@ -113,7 +113,7 @@ impl MemoryServer {
     }
 
     fn place(&self, text: &str) -> Option<Place> {
-        (self.behavior.queue == Queue::ByPlace).then(|| Place::new(text))
+        if self.behavior.queue == Queue::ByPlace { Some(Place::new(text)) } else { None }
     }
 
     /// In a session, a request for one claim renews all grants of its client. So a grant that the client forgets stays.

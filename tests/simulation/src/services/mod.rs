@@ -22,9 +22,9 @@ pub(crate) use self::store_client::FORCE_RELEASE;
 
 #[derive(Clone)]
 pub(crate) enum Service {
-    /// It implements the locks itself.
+    /// A service that implements the locks itself.
     Memory(Arc<MemoryServer>),
-    /// It stores the records of lock-record.
+    /// A service that stores the records of lock-record.
     Store(Arc<StoreServer>),
 }
 
@@ -61,7 +61,9 @@ impl Service {
 
     pub(crate) fn lose_grants(&self, name: &LockName) {
         match self {
-            Self::Memory(server) => _ = server.force_release(name, None).expect("it can force-release"),
+            Self::Memory(server) => {
+                server.force_release(name, None).expect("it can force-release");
+            }
             Self::Store(server) => server.lose_grants(name),
         }
     }

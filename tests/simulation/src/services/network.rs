@@ -30,6 +30,21 @@ pub(crate) struct Fate {
     coin: bool,
 }
 
+/// When the second copy of a duplicated request reaches the service.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Duplicates {
+    BeforeResponse,
+    /// The contract does not allow this for an acquire, since the client would not know that it needs a tombstone.
+    AfterResponse,
+}
+
+/// Whether the client still waits for the response when a request reaches the service.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Arrival {
+    DuringCall,
+    AfterCall,
+}
+
 impl Network {
     pub(crate) fn new(world: &Arc<World>, client: usize, host: usize, service: usize) -> Self {
         Self { world: Arc::clone(world), client, host, service, rng: Mutex::new(world.fork_rng()) }
@@ -58,20 +73,17 @@ impl Network {
         active.any(|episode| episode.fault == fault && chance(&mut lock(&self.rng), episode.percent))
     }
 
-    /// Makes a call. `handle` runs at the service, even if the call was dropped, and learns whether the call has ended.
-    ///
-    /// A duplicate arrives after the response only if `is_repeatable`. The contract does not allow that for an acquire,
-    /// since the client would not know that it needs a tombstone.
+    /// Makes a call. `handle` runs at the service, even if the call was dropped.
     pub(crate) async fn call<T: Send + 'static>(
         self: &Arc<Self>,
         fate: Fate,
-        is_repeatable: bool,
-        handle: impl Fn(bool) -> Result<T> + Send + 'static,
+        duplicates: Duplicates,
+        handle: impl Fn(Arrival) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let Fate { fault, delay, coin } = fate;
         let unavailable = |message: &str| Error::new(ErrorKind::Unavailable, message);
         match fault {
-            None if self.world.scenario.latency().is_zero() => return handle(false),
+            None if self.world.scenario.latency().is_zero() => return handle(Arrival::DuringCall),
             Some(Fault::LostRequest) => return pending().await,
             Some(Fault::Rejection) => return Err(Error::new(ErrorKind::Denied, "rejected")),
             Some(Fault::Refusal) if coin => return Err(unavailable("refused").without_effect()),
@@ -79,24 +91,9 @@ impl Network {
             Some(Fault::Panic) if coin => inject_panic(),
             _ => {}
         }
+
         let (sender, response) = oneshot::channel();
-        let network = Arc::clone(self);
-        tokio::spawn(async move {
-            let delay_if = |is_delayed: bool| if is_delayed { delay } else { Duration::ZERO };
-            network.transmit(delay_if(fault == Some(Fault::Reset) || (fault == Some(Fault::Delay) && coin))).await;
-            network.wait_for_turn().await;
-            let mut response = handle(sender.is_closed());
-            if fault == Some(Fault::Duplicate) && !is_repeatable {
-                network.wait(delay).await;
-                response = handle(sender.is_closed());
-            }
-            network.transmit(delay_if(fault == Some(Fault::Delay) && !coin)).await;
-            let _ = sender.send(response);
-            if fault == Some(Fault::Duplicate) && is_repeatable {
-                network.wait(delay).await;
-                let _ = handle(true);
-            }
-        });
+        tokio::spawn(Arc::clone(self).deliver(fate, duplicates, handle, sender));
         if fault == Some(Fault::Reset) {
             return Err(unavailable("connection reset"));
         }
@@ -106,6 +103,40 @@ impl Network {
             Some(Fault::InvalidResponse) => Err(Error::new(ErrorKind::Unexpected, "invalid response")),
             Some(Fault::Panic) => inject_panic(),
             _ => response,
+        }
+    }
+
+    /// Carries a request to the service, and its response back to the caller.
+    async fn deliver<T>(
+        self: Arc<Self>,
+        fate: Fate,
+        duplicates: Duplicates,
+        handle: impl Fn(Arrival) -> Result<T>,
+        caller: oneshot::Sender<Result<T>>,
+    ) {
+        let mut request_delay = Duration::ZERO;
+        let mut response_delay = Duration::ZERO;
+        match fate.fault {
+            Some(Fault::Delay) if !fate.coin => response_delay = fate.delay,
+            Some(Fault::Delay | Fault::Reset) => request_delay = fate.delay,
+            _ => {}
+        }
+        let is_duplicated = fate.fault == Some(Fault::Duplicate);
+        let arrival = || if caller.is_closed() { Arrival::AfterCall } else { Arrival::DuringCall };
+
+        self.transmit(request_delay).await;
+        self.wait_for_turn().await;
+        let mut response = handle(arrival());
+        if is_duplicated && duplicates == Duplicates::BeforeResponse {
+            self.wait(fate.delay).await;
+            response = handle(arrival());
+        }
+
+        self.transmit(response_delay).await;
+        let _ = caller.send(response);
+        if is_duplicated && duplicates == Duplicates::AfterResponse {
+            self.wait(fate.delay).await;
+            let _ = handle(Arrival::AfterCall);
         }
     }
 

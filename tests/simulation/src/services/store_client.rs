@@ -9,7 +9,7 @@ use lock_core::{Error, ErrorKind, FencingToken, Notice, Result, Timeouts, Watchi
 use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Store, Stored};
 use tokio::time::timeout;
 
-use super::network::Network;
+use super::network::{Duplicates, Network};
 use super::store_server::{Forced, StoreServer};
 
 tokio::task_local! {
@@ -35,8 +35,25 @@ impl StoreClient {
     ) -> Result<T> {
         let server = Arc::clone(&self.server);
         let limit = lock(&self.timeouts).request_timeout();
-        let call = self.network.call(self.network.fate_of_call(name), true, move |_| Ok(handle(&server)));
+        let fate = self.network.fate_of_call(name);
+        let call = self.network.call(fate, Duplicates::AfterResponse, move |_| Ok(handle(&server)));
         timeout(limit, call).await.unwrap_or_else(|_| Err(Error::new(ErrorKind::Unavailable, "the request timed out")))
+    }
+}
+
+struct Watch {
+    network: Arc<Network>,
+    server: Arc<StoreServer>,
+    key: Key,
+    seen_revision: u64,
+}
+
+impl Watch {
+    async fn next_change(&mut self) -> Stored<u64> {
+        let stored = self.server.next_change(&self.key, self.seen_revision).await;
+        self.network.notify().await;
+        self.seen_revision = stored.version;
+        stored
     }
 }
 
@@ -56,8 +73,14 @@ impl Store for StoreClient {
     async fn write(&self, key: &Key, previous: Option<&u64>, record: &Record) -> Result<Option<Stored<u64>>> {
         let Network { world, host, .. } = &*self.network;
         let name = key.name.as_str();
-        let forced = FORCE_RELEASE.try_with(|only| only.map_or(Forced::All, Forced::Token)).unwrap_or(Forced::None);
-        let (key, previous, record) = (key.clone(), previous.copied(), record.clone());
+        let forced = match FORCE_RELEASE.try_with(|only| *only) {
+            Ok(Some(token)) => Forced::Token(token),
+            Ok(None) => Forced::All,
+            Err(_not_in_force_release) => Forced::None,
+        };
+        let key = key.clone();
+        let previous = previous.copied();
+        let record = record.clone();
         let client = self.network.client;
         let write = move |server: &StoreServer| {
             let written = server.write(&key, previous, &record, forced)?;
@@ -78,7 +101,8 @@ impl Store for StoreClient {
 
     async fn delete(&self, key: &Key, version: &u64) -> Result<()> {
         assert!(self.server.properties.can_delete);
-        let (target, version) = (key.clone(), *version);
+        let target = key.clone();
+        let version = *version;
         self.call(key.name.as_str(), move |server| server.delete(&target, version)).await
     }
 
@@ -89,17 +113,21 @@ impl Store for StoreClient {
         if !self.network.subscribe().await {
             return Some(stream::empty().boxed());
         }
-        let start = (Arc::clone(&self.network), Arc::clone(&self.server), key.clone(), 0);
-        let changes = stream::unfold(start, |(network, server, key, seen)| async move {
-            let stored = server.next_change(&key, seen).await;
-            network.notify().await;
-            let seen = stored.version;
-            Some((stored, (network, server, key, seen)))
+        let watch = Watch {
+            network: Arc::clone(&self.network),
+            server: Arc::clone(&self.server),
+            key: key.clone(),
+            seen_revision: 0,
+        };
+        let changes = stream::unfold(watch, |mut watch| async move {
+            let stored = watch.next_change().await;
+            Some((stored, watch))
         });
         Some(changes.boxed())
     }
 
     fn can_skip_read(&self) -> bool {
+        // Half of the hosts do, so that each run covers both behaviors.
         self.network.host.is_multiple_of(2)
     }
 

@@ -41,8 +41,14 @@ pub(crate) struct StoreServer {
 #[derive(Default)]
 struct State {
     revision: u64,
-    /// With the revision of the last change. A deleted record is `None`.
-    records: HashMap<Key, (u64, Option<Record>)>,
+    records: HashMap<Key, LastChange>,
+}
+
+#[derive(Clone, Default)]
+struct LastChange {
+    revision: u64,
+    /// `None` if the record was deleted.
+    record: Option<Record>,
 }
 
 impl StoreServer {
@@ -94,8 +100,11 @@ impl StoreServer {
         loop {
             let mut changed = pin!(self.changed.notified());
             changed.as_mut().enable();
-            if let Some((revision, record)) = lock(&self.state).records.get(key).filter(|(at, _)| *at > seen) {
-                return self.stored(*revision, record.clone().unwrap_or_else(|| Record::new(key.name.clone())));
+            if let Some(change) = lock(&self.state).records.get(key)
+                && change.revision > seen
+            {
+                let record = change.record.clone().unwrap_or_else(|| Record::new(key.name.clone()));
+                return self.stored(change.revision, record);
             }
             changed.await;
         }
@@ -112,16 +121,17 @@ impl StoreServer {
             && !record.waiters().any(|(_, deadline)| self.is_live(deadline))
     }
 
-    /// Deletes the record, as an administrator might. Tokens from the clock depend on it, so then it is only emptied.
+    /// Deletes the record, as an administrator might. If tokens come from the clock, they depend on the record, so only
+    /// its holders are removed.
     pub(super) fn lose_grants(&self, name: &LockName) {
         let mut record = self.record(name);
         record.holders.clear();
-        let is_kept = self.properties.tokens == TokenSource::Clock;
-        self.replace(&Kind::Lock.key(name), is_kept.then_some(&record), Forced::All);
+        let remaining = if self.properties.tokens == TokenSource::Clock { Some(&record) } else { None };
+        self.replace(&Kind::Lock.key(name), remaining, Forced::All);
     }
 
     fn get(&self, key: &Key) -> Option<Stored<u64>> {
-        let (revision, record) = lock(&self.state).records.get(key)?.clone();
+        let LastChange { revision, record } = lock(&self.state).records.get(key)?.clone();
         Some(self.stored(revision, record?))
     }
 
@@ -143,7 +153,8 @@ impl StoreServer {
     }
 
     fn read_clock(&self) -> ServerTime {
-        let ahead = self.properties.clock_skew / 2 * lock(&self.rng).u32(..3);
+        let server = lock(&self.rng).u32(..3);
+        let ahead = self.properties.clock_skew / 2 * server;
         let micros = (self.epoch + self.world.now() + ahead).as_micros();
         ServerTime::from_micros(micros - micros % self.properties.clock_step.as_micros() as u64)
     }
@@ -157,15 +168,17 @@ impl StoreServer {
         self.earliest(deadline) + self.properties.margin() > self.world.now()
     }
 
-    /// An unchanged record keeps its version.
+    /// Stores `new`, or deletes the record if it is `None`. An unchanged record keeps its version.
     fn replace(&self, key: &Key, new: Option<&Record>, forced: Forced) {
         let State { revision, records } = &mut *lock(&self.state);
         let current = records.entry(key.clone()).or_default();
-        if current.1.as_ref() == new {
+        if current.record.as_ref() == new {
             return;
         }
         *revision += 1;
-        let (_, old) = std::mem::replace(current, (*revision, new.cloned()));
+        current.revision = *revision;
+        let old = std::mem::replace(&mut current.record, new.cloned());
+
         let verb = if new.is_some() { "writes" } else { "deletes" };
         self.world.log(&[key.name.as_str()], format_args!("service {}: {verb} {}", self.index, key.name));
         let empty = Record::new(key.name.clone());
@@ -183,9 +196,11 @@ impl StoreServer {
             let number = owner.parse().ok().and_then(|owner| ledger.number_of(owner)).expect("it is registered");
             let claim = &mut ledger.claims[number];
             let stored = &mut claim.stored[self.index];
-            let [before, after] = [old, new].map(|record| record.holders.iter().find(|entry| entry.owner == *owner));
             let entries = new.waiters().filter(|(waiter, _)| *waiter == owner);
             stored.queued_until = entries.map(|(_, deadline)| self.earliest(deadline)).max().unwrap_or_default();
+
+            let before = old.holders.iter().find(|entry| entry.owner == *owner);
+            let after = new.holders.iter().find(|entry| entry.owner == *owner);
             if let Some(entry) = after {
                 stored.granted_until = Some(self.earliest(entry.deadline));
                 stored.blocks_until = self.earliest(entry.deadline) + self.properties.margin();
@@ -199,6 +214,7 @@ impl StoreServer {
                     world.log(&[name], format_args!("service {}: force-releases claim {number}", self.index));
                 }
             }
+
             let stored = &claim.stored[self.index];
             let is_restored = stored.has_release_arrived && stored.exists(now);
             check!(world, name, !is_restored, "claim {number} is stored again after its release");
