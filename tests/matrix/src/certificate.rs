@@ -8,7 +8,7 @@ use tokio::process::Command;
 pub struct Certificate(pub Arc<TempDir>);
 
 impl Certificate {
-    /// Returns one for 127.0.0.1 that an authority has signed.
+    /// Returns a certificate for 127.0.0.1 that an authority has signed.
     pub fn signed() -> Self {
         let directory = TempDir::new().unwrap();
         lock_lab::write_certificates(directory.path()).unwrap();
@@ -27,29 +27,33 @@ impl Certificate {
         certificate
     }
 
-    /// Returns one that every backend accepts, for these alternative names.
+    /// Returns a certificate that every backend accepts, for these alternative names.
     pub async fn for_names(names: &str) -> Self {
         Self::self_signed(&["basicConstraints=critical,CA:FALSE", &format!("subjectAltName={names}")]).await
     }
 
     /// Returns the path of the certificate.
     pub fn path(&self) -> String {
-        self.0.path().join("cert.pem").display().to_string()
+        self.file("cert.pem")
     }
 
     /// Returns the path of the key.
     pub fn key(&self) -> String {
-        self.0.path().join("key.pem").display().to_string()
+        self.file("key.pem")
     }
 
     /// Returns the path of the issuer's certificate.
     pub fn ca(&self) -> String {
-        self.0.path().join("ca.pem").display().to_string()
+        self.file("ca.pem")
     }
 
     /// Returns the URL options with which a client presents it.
     pub fn identity(&self) -> String {
         format!("cert={}&key={}", self.path(), self.key())
+    }
+
+    fn file(&self, name: &str) -> String {
+        self.0.path().join(name).display().to_string()
     }
 
     /// Returns the key and the certificate as one PEM text.

@@ -14,11 +14,11 @@ type UrlVia = dyn Fn(&mut dyn FnMut(SocketAddr) -> SocketAddr) -> String;
 
 /// A backend under the conformance suite.
 pub struct Subject<B> {
-    /// Its server, without which the suite is skipped.
+    /// Selects the server program. The suite is skipped if that is not installed.
     pub kind: Kind,
     /// Creates a client from a URL.
     pub open: fn(&str) -> Result<B>,
-    /// It has to skip exactly the cases that need one of these.
+    /// What the backend lacks. The suite must skip exactly the cases that need one of these.
     pub lacks: &'static [Need],
 }
 
@@ -42,7 +42,8 @@ impl<B: Backend> Subject<B> {
         self.service_at(deployment.url_with(options), move |route| deployment.url_via(options, route))
     }
 
-    /// Does the same for another topology. `url_via` receives a function that puts a relay before an address.
+    /// Like [`service`](Self::service), for another topology. `url_via` receives a function that puts a relay in front
+    /// of an address.
     pub fn service_at(
         &self,
         url: String,
@@ -59,11 +60,11 @@ impl<B: Backend> Subject<B> {
 
 /// A store under the conformance suite.
 pub struct StoreSubject<S> {
-    /// Its server, without which the suite is skipped.
+    /// Selects the server program. The suite is skipped if that is not installed.
     pub kind: Kind,
     /// Creates a client from a URL.
     pub open: fn(&str) -> Result<S>,
-    /// Its backend has to skip exactly the cases that need one of these.
+    /// What the store's backend lacks. The suite must skip exactly the cases that need one of these.
     pub lacks: &'static [Need],
 }
 
@@ -110,7 +111,7 @@ fn starter(
     }
 }
 
-/// Returns a URL with a relay before each server, and the function that sets the state of them all.
+/// Returns a URL with a relay in front of each server, and the function that sets the state of them all.
 fn linked_url(url_via: &UrlVia) -> (String, impl Fn(Network) + Send + Sync + use<>) {
     let mut links = Vec::new();
     let url = url_via(&mut |server| {

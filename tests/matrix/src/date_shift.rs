@@ -16,7 +16,7 @@ const DATE_BYTES: usize = 29;
 /// A relay for plain HTTP that shifts the `Date` of each response. On S3 and Kubernetes, that is a clock jump.
 #[derive(Debug)]
 pub struct DateShift {
-    /// Where it listens.
+    /// The address on which the relay listens.
     pub address: SocketAddr,
     seconds: Arc<AtomicI64>,
     _listener: JoinSet<()>,
@@ -42,6 +42,7 @@ impl DateShift {
 async fn accept(listener: TcpListener, server: SocketAddr, seconds: Arc<AtomicI64>) {
     let mut connections = JoinSet::new();
     while let Ok((client, _)) = listener.accept().await {
+        // Reap the connections that have closed.
         while connections.try_join_next().is_some() {}
         connections.spawn(forward(client, server, Arc::clone(&seconds)));
     }
@@ -56,11 +57,14 @@ async fn forward(mut client: TcpStream, server: SocketAddr, seconds: Arc<AtomicI
     let responses = async {
         // Both servers write the head of a response in one piece.
         let mut buffer = vec![0; 1 << 16];
-        while let length @ 1.. = from_server.read(&mut buffer).await? {
+        loop {
+            let length = from_server.read(&mut buffer).await?;
+            if length == 0 {
+                return Ok(());
+            }
             shift(&mut buffer[..length], seconds.load(Ordering::Relaxed));
             to_client.write_all(&buffer[..length]).await?;
         }
-        Ok(())
     };
     tokio::select! {
         result = copy(&mut from_client, &mut to_server) => result.map(drop),

@@ -1,4 +1,4 @@
-//! An HTTP proxy before a real server, in which a test can change a request or respond to it.
+//! An HTTP proxy in front of a real server, in which a test can change a request or respond to it.
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -35,14 +35,14 @@ impl Request {
         self.body.contains("\"owner\"")
     }
 
-    /// Sends it to `server`, and returns the connection, which ends with the response.
+    /// Sends the request to `server`, and returns the connection, which ends with the response.
     pub async fn forward(&self, server: SocketAddr) -> io::Result<TcpStream> {
         let mut stream = TcpStream::connect(server).await?;
         stream.write_all(self.text().as_bytes()).await?;
         Ok(stream)
     }
 
-    /// Sends it to `server`, and blocks until the response has ended, as a rule has to.
+    /// Sends the request to `server`, and blocks until the response has ended. This is for rules, which cannot await.
     pub fn forward_blocking(&self, server: SocketAddr) -> io::Result<()> {
         let mut stream = std::net::TcpStream::connect(server)?;
         io::Write::write_all(&mut stream, self.text().as_bytes())?;
@@ -62,7 +62,8 @@ pub fn response(head: &str, body: &str) -> String {
     format!("HTTP/1.1 {head}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len())
 }
 
-/// Returns an address whose requests go to `server` unless `rule` returns a response. An empty one is a reset.
+/// Starts a proxy, and returns its address and its log. It forwards each request to `server`, unless `rule` returns a
+/// response. An empty response resets the connection.
 pub async fn start(
     server: SocketAddr,
     rule: impl FnMut(&mut Request) -> Option<String> + Send + 'static,
@@ -87,7 +88,13 @@ async fn serve(
     rule: Arc<Mutex<impl FnMut(&mut Request) -> Option<String>>>,
 ) -> io::Result<()> {
     let mut head = String::new();
-    while client.read_line(&mut head).await? > 2 {}
+    // The head ends with an empty line.
+    loop {
+        let line_length = client.read_line(&mut head).await?;
+        if line_length <= "\r\n".len() {
+            break;
+        }
+    }
     if head.is_empty() {
         return Ok(());
     }
@@ -95,10 +102,14 @@ async fn serve(
     let length = request.header("content-length").map_or(0, |length| length.parse().unwrap());
     (&mut client).take(length).read_to_string(&mut request.body).await?;
     log.lock().unwrap().push(request.clone());
+
     let response = rule.lock().unwrap()(&mut request);
     match response.as_deref() {
         Some("") => client.get_ref().set_zero_linger(),
         Some(response) => client.write_all(response.as_bytes()).await,
-        None => copy_bidirectional(&mut client, &mut request.forward(server).await?).await.map(drop),
+        None => {
+            let mut upstream = request.forward(server).await?;
+            copy_bidirectional(&mut client, &mut upstream).await.map(drop)
+        }
     }
 }

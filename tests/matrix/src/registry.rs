@@ -21,10 +21,23 @@ pub struct GenericTest {
     name: &'static str,
     argument: String,
     run: Arc<dyn Fn(Kind) -> LocalBoxFuture<'static, ()> + Send + Sync>,
-    /// Each backend, with the reason if it is an exception.
-    kinds: Vec<(Kind, Option<&'static str>)>,
+    cases: Vec<Case>,
     in_ci: Vec<Kind>,
     group: Extra,
+}
+
+/// A generic test on one backend.
+#[derive(Clone, Copy)]
+struct Case {
+    kind: Kind,
+    /// Why the test is ignored on this backend, if it is.
+    exception: Option<&'static str>,
+}
+
+impl Case {
+    fn new(kind: Kind) -> Self {
+        Self { kind, exception: None }
+    }
 }
 
 impl Tests {
@@ -39,7 +52,7 @@ impl Tests {
             name: type_name_of_val(&test),
             argument: String::new(),
             run: Arc::new(move |kind| Box::pin(async move { test(kind).await })),
-            kinds: Kind::ALL.iter().map(|kind| (*kind, None)).collect(),
+            cases: Kind::ALL.iter().copied().map(Case::new).collect(),
             in_ci: Vec::new(),
             group: Extra::MATRIX,
         });
@@ -66,7 +79,7 @@ impl Tests {
     /// Runs the tests that the command line selects.
     pub fn run(mut self) -> ExitCode {
         for test in &self.generic {
-            self.single.extend(test.kinds.iter().map(|(kind, exception)| test.trial(*kind, *exception)));
+            self.single.extend(test.cases.iter().map(|case| test.trial(*case)));
         }
         libtest_mimic::run(&Arguments::from_args(), self.single).exit_code()
     }
@@ -75,8 +88,8 @@ impl Tests {
 impl GenericTest {
     /// Reports the test as ignored on these backends, with the reason.
     pub fn except(&mut self, kinds: &[Kind], reason: &'static str) -> &mut Self {
-        for (_, exception) in self.kinds.iter_mut().filter(|(kind, _)| kinds.contains(kind)) {
-            *exception = Some(reason);
+        for case in self.cases.iter_mut().filter(|case| kinds.contains(&case.kind)) {
+            case.exception = Some(reason);
         }
         self
     }
@@ -89,28 +102,28 @@ impl GenericTest {
 
     /// Replaces the backends, for a test that is about a release, a stored format or a topology.
     pub fn only(&mut self, kinds: &[Kind]) -> &mut Self {
-        self.kinds = kinds.iter().map(|kind| (*kind, None)).collect();
+        self.cases = kinds.iter().copied().map(Case::new).collect();
         self
     }
 
-    /// Also runs it on Redis Cluster.
+    /// Also runs the test on Redis Cluster.
     pub fn and_cluster(&mut self) -> &mut Self {
-        self.kinds.push((Kind::RedisCluster, None));
+        self.cases.push(Case::new(Kind::RedisCluster));
         self
     }
 
-    /// Runs it in the second tier on these backends.
+    /// Runs the test in the second tier on these backends.
     pub fn in_ci(&mut self, kinds: &[Kind]) -> &mut Self {
         self.in_ci.extend(kinds);
         self
     }
 
-    /// Selects the part of `scripts/test --full` that runs it on the other backends.
+    /// Selects the part of `scripts/test --full` that runs the test on the other backends.
     pub fn in_group(&mut self, group: Extra) {
         self.group = group;
     }
 
-    fn trial(&self, kind: Kind, exception: Option<&'static str>) -> Trial {
+    fn trial(&self, Case { kind, exception }: Case) -> Trial {
         let (_crate, path) = self.name.split_once("::").unwrap();
         let mut name = format!("{path}({}{})", kind.scheme(), self.argument);
         if !self.in_ci.contains(&kind) {
@@ -129,6 +142,7 @@ impl GenericTest {
 macro_rules! calls {
     ($($call:expr),+ $(,)?) => {
         [$((
+            // `stringify!` may add line breaks and spaces, which do not belong in a test's name.
             &*stringify!($call).replace('\n', " ").replace(" :: ", "::").replace(" (", "(").leak(),
             (|| Box::pin($call)) as lock_lab::Test,
         )),+]

@@ -22,7 +22,7 @@ pub struct Options<'a> {
     pub is_mutual: bool,
     /// Whether clients authenticate as `app`, with [`PASSWORD`].
     pub has_password: bool,
-    /// Puts a relay with this round trip before each server.
+    /// Puts a relay with this round trip in front of each server.
     pub round_trip: Option<Duration>,
     /// Starts three etcd or ZooKeeper servers, which have no TLS, or five for Redlock.
     pub is_large: bool,
@@ -39,8 +39,11 @@ impl Options<'_> {
     }
 
     /// Adds the environment variables to a server's setup.
-    pub(crate) fn with_environment(&self, setup: Setup) -> Setup {
-        self.environment.iter().fold(setup, |setup, (name, value)| setup.with_env(name, value))
+    pub(crate) fn with_environment(&self, mut setup: Setup) -> Setup {
+        for (name, value) in self.environment {
+            setup = setup.with_env(name, value);
+        }
+        setup
     }
 }
 
@@ -94,7 +97,9 @@ pub(crate) trait Servers: Any + Send + Sync {
     }
 
     async fn restart(&self, data: Data) {
-        self.all().iter().for_each(|server| server.kill().unwrap());
+        for server in self.all() {
+            server.kill().unwrap();
+        }
         try_join_all(self.all().iter().map(|server| server.restart(data))).await.unwrap();
     }
 }

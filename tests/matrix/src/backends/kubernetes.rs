@@ -1,4 +1,5 @@
-//! An API server always has TLS. Without a certificate in the options, it has the lab's. A password is a bearer token.
+//! An API server always uses TLS: with the certificate in the options, or else with lock-lab's. A password is a bearer
+//! token.
 use std::{fs, slice};
 
 use lock_core::async_trait;
@@ -29,7 +30,9 @@ impl Servers for Kubernetes {
     }
 
     fn url(&self, access: &Access) -> String {
-        let token = access.userinfo.as_deref().unwrap_or_default().trim_start_matches("app").trim_start_matches('@');
+        // A bearer token has no user name: `app:TOKEN@` becomes `:TOKEN@`, and `app@` becomes empty.
+        let userinfo = access.userinfo.as_deref().unwrap_or_default();
+        let token = userinfo.trim_start_matches("app").trim_start_matches('@');
         let mut url = format!("kubernetes://{token}default?server=https://{}", access.hosts());
         if access.userinfo.is_none() {
             url += &format!("&password_file={}", self.file("admin.token").display());
@@ -45,11 +48,11 @@ impl Servers for Kubernetes {
         let users = fs::read_to_string(&file).unwrap();
         let administrator = users.lines().next().unwrap();
         fs::write(file, format!("{administrator}\n{}", user(password))).unwrap();
-        self.restart().await.unwrap();
+        Kubernetes::restart(self).await.unwrap();
     }
 
     async fn restart(&self, data: Data) {
         assert_eq!(data, Data::Kept);
-        self.restart().await.unwrap();
+        Kubernetes::restart(self).await.unwrap();
     }
 }

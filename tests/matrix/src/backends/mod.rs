@@ -36,7 +36,7 @@ impl Kind {
     /// The backends on which a generic test runs.
     pub const ALL: &[Self] = &[File, Redis, Redlock, Etcd, ZooKeeper, Postgres, MySql, Kubernetes, S3];
 
-    /// Those on which the second tier runs the short tests.
+    /// The backends on which the second tier runs the short tests.
     pub const FAST: &[Self] = &[File, Redis, Redlock, Etcd, Postgres];
 
     /// Returns its URL scheme.

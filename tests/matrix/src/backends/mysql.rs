@@ -3,7 +3,9 @@ use lock_lab::{Port, Server, ServerError, Setup, mysql, mysql_query};
 
 use crate::servers::{Access, Options, PASSWORD, Servers};
 
-struct MySql([Server; 1]);
+struct MySql {
+    server: Server,
+}
 
 pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, ServerError> {
     let server = Server::start(|port| setup(port, options)).await?;
@@ -14,7 +16,7 @@ pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, 
     if options.is_mutual {
         mysql_query(server.address(), "ALTER USER CURRENT_USER() REQUIRE X509").await.unwrap();
     }
-    Ok(MySql([server]))
+    Ok(MySql { server })
 }
 
 fn setup(port: Port, options: Options<'_>) -> Setup {
@@ -26,7 +28,7 @@ fn setup(port: Port, options: Options<'_>) -> Setup {
 #[async_trait]
 impl Servers for MySql {
     fn all(&self) -> &[Server] {
-        &self.0
+        std::slice::from_ref(&self.server)
     }
 
     fn url(&self, access: &Access) -> String {
@@ -34,6 +36,6 @@ impl Servers for MySql {
     }
 
     async fn set_password(&self, password: &str) {
-        mysql_query(self.0[0].address(), &format!("ALTER USER app IDENTIFIED BY '{password}'")).await.unwrap();
+        mysql_query(self.server.address(), &format!("ALTER USER app IDENTIFIED BY '{password}'")).await.unwrap();
     }
 }

@@ -3,14 +3,16 @@ use lock_lab::{Port, Server, ServerError, Setup, postgres, psql};
 
 use crate::servers::{Access, Options, PASSWORD, Servers, run};
 
-struct Postgres([Server; 1]);
+struct Postgres {
+    server: Server,
+}
 
 pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, ServerError> {
     let server = Server::start(|port| setup(port, options)).await?;
     if options.has_password {
         run(psql(server.address()).args(["-c", &format!("CREATE USER app SUPERUSER PASSWORD '{PASSWORD}'")]));
     }
-    Ok(Postgres([server]))
+    Ok(Postgres { server })
 }
 
 fn setup(port: Port, options: Options<'_>) -> Setup {
@@ -30,7 +32,7 @@ fn setup(port: Port, options: Options<'_>) -> Setup {
 #[async_trait]
 impl Servers for Postgres {
     fn all(&self) -> &[Server] {
-        &self.0
+        std::slice::from_ref(&self.server)
     }
 
     fn url(&self, access: &Access) -> String {
@@ -38,6 +40,6 @@ impl Servers for Postgres {
     }
 
     async fn set_password(&self, password: &str) {
-        run(psql(self.0[0].address()).args(["-c", &format!("ALTER USER app PASSWORD '{password}'")]));
+        run(psql(self.server.address()).args(["-c", &format!("ALTER USER app PASSWORD '{password}'")]));
     }
 }

@@ -7,7 +7,9 @@ use lock_lab::{Data, MINIO_KEYS, Port, Probe, Server, ServerError, Setup, minio}
 use crate::assertions::until;
 use crate::servers::{Access, Options, PASSWORD, Servers};
 
-struct Minio([Server; 1]);
+struct Minio {
+    server: Server,
+}
 
 pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, ServerError> {
     let server = Server::start(|port| setup(port, options)).await?;
@@ -16,7 +18,7 @@ pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, 
         let check = format!("{request} | openssl s_client -quiet -connect {} | grep '200 OK'", server.address());
         until(async || Command::new("sh").args(["-c", &check]).output().unwrap().status.success()).await;
     }
-    Ok(Minio([server]))
+    Ok(Minio { server })
 }
 
 fn setup(port: Port, options: Options<'_>) -> Setup {
@@ -38,20 +40,21 @@ fn setup(port: Port, options: Options<'_>) -> Setup {
 #[async_trait]
 impl Servers for Minio {
     fn all(&self) -> &[Server] {
-        &self.0
+        std::slice::from_ref(&self.server)
     }
 
     fn url(&self, access: &Access) -> String {
         let location = format!("shop/ci?endpoint={}://{}", access.scheme("http"), access.hosts());
-        let password_file = self.0[0].directory().join("root-password");
+        let password_file = self.server.directory().join("root-password");
+        let (access_key, _) = MINIO_KEYS;
         match &access.userinfo {
             Some(userinfo) => format!("s3://{userinfo}{location}"),
-            None => format!("s3://{}@{location}&password_file={}", MINIO_KEYS.0, password_file.display()),
+            None => format!("s3://{access_key}@{location}&password_file={}", password_file.display()),
         }
     }
 
     async fn set_password(&self, password: &str) {
-        std::fs::write(self.0[0].directory().join("root-password"), password).unwrap();
+        std::fs::write(self.server.directory().join("root-password"), password).unwrap();
         self.restart(Data::Kept).await;
     }
 }

@@ -17,7 +17,9 @@ pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, 
         let ensemble = |[a, b, c, u, v, w, x, y, z]: [Port; 9]| zookeeper([a, b, c], [u, v, w], [x, y, z]);
         Server::start_together(|ports| ensemble(ports).map(configure)).await?.into()
     } else {
-        Server::start_together(|[a, b, c]| zookeeper([a], [b], [c]).map(configure)).await?.into()
+        Server::start_together(|[client, peer, election]| zookeeper([client], [peer], [election]).map(configure))
+            .await?
+            .into()
     };
     if options.tls.is_some() {
         wait_for_tls(tls_port.address()).await;
@@ -60,7 +62,11 @@ impl Servers for ZooKeeper {
     }
 
     fn url(&self, access: &Access) -> String {
-        access.url("zookeeper") + if access.userinfo.is_some() { "?sasl=digest-md5&acl=open" } else { "" }
+        let mut url = access.url("zookeeper");
+        if access.userinfo.is_some() {
+            url += "?sasl=digest-md5&acl=open";
+        }
+        url
     }
 
     async fn set_password(&self, password: &str) {
