@@ -6,10 +6,10 @@ use crate::peers;
 use crate::table::backend_name;
 
 /// All lengths are in pixels.
-const LABELS: usize = 230;
-const PANEL: usize = 200;
-const ROW: usize = 22;
-const TOP: usize = 46;
+const LABELS_WIDTH: usize = 230;
+const PANEL_WIDTH: usize = 200;
+const ROW_HEIGHT: usize = 22;
+const HEADER_HEIGHT: usize = 46;
 
 /// The length of a bar whose ratio is 1. Bars end at `MAX_RATIO`.
 const UNIT: f64 = 110.0;
@@ -28,8 +28,8 @@ pub(crate) struct Series {
 }
 
 pub(crate) fn draw(backends: &[Kind], series: &[Series]) -> String {
-    let width = LABELS + PANEL * series.len().max(1);
-    let height = TOP + ROW * backends.len() + 8;
+    let width = LABELS_WIDTH + PANEL_WIDTH * series.len().max(1);
+    let height = HEADER_HEIGHT + ROW_HEIGHT * backends.len() + 8;
     let svg = html! {
         svg xmlns="http://www.w3.org/2000/svg" viewBox={ "0 0 " (width) " " (height) } width=(width) {
             style { (PreEscaped(STYLE)) }
@@ -39,7 +39,7 @@ pub(crate) fn draw(backends: &[Kind], series: &[Series]) -> String {
                 text.muted x="100" y=(baseline(row)) { (peers::name(*kind).unwrap_or("no peer")) }
             }
             @for (index, series) in series.iter().enumerate() {
-                g transform={ "translate(" (LABELS + index * PANEL) ")" } { (panel(series)) }
+                g transform={ "translate(" (LABELS_WIDTH + index * PANEL_WIDTH) ")" } { (panel(series)) }
             }
         }
     };
@@ -49,12 +49,12 @@ pub(crate) fn draw(backends: &[Kind], series: &[Series]) -> String {
 fn panel(series: &Series) -> Markup {
     html! {
         text.title y="18" { (series.title) }
-        text.muted x=(UNIT) y=(TOP - 8) text-anchor="middle" { "peer" }
-        line x1=(UNIT) x2=(UNIT) y1=(TOP - 4) y2=(TOP + ROW * series.ratios.len()) {}
+        text.muted x=(UNIT) y=(HEADER_HEIGHT - 8) text-anchor="middle" { "peer" }
+        line x1=(UNIT) x2=(UNIT) y1=(HEADER_HEIGHT - 4) y2=(HEADER_HEIGHT + ROW_HEIGHT * series.ratios.len()) {}
         @for (row, ratio) in series.ratios.iter().enumerate() {
             @if let Some(ratio) = ratio {
                 @let length = (ratio.min(MAX_RATIO) * UNIT).ceil();
-                rect y=(TOP + row * ROW + 3) width=(length) height=(ROW - 6) {}
+                rect y=(HEADER_HEIGHT + row * ROW_HEIGHT + 3) width=(length) height=(ROW_HEIGHT - 6) {}
                 text x=(length.max(UNIT) + 6.0) y=(baseline(row)) { (format!("{ratio:.2}")) }
             }
         }
@@ -62,5 +62,5 @@ fn panel(series: &Series) -> Markup {
 }
 
 fn baseline(row: usize) -> usize {
-    TOP + row * ROW + 15
+    HEADER_HEIGHT + row * ROW_HEIGHT + 15
 }

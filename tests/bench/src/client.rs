@@ -34,7 +34,8 @@ pub(crate) async fn uncontended_rate(client: &Arc<dyn Client>, tasks: usize, len
             let name = format!("task-{task}");
             let mut cycles = 0_u32;
             loop {
-                client.acquire(&name).await.await;
+                let release = client.acquire(&name).await;
+                release.await;
                 cycles += 1;
                 if started.elapsed() >= length {
                     return cycles;
@@ -42,6 +43,7 @@ pub(crate) async fn uncontended_rate(client: &Arc<dyn Client>, tasks: usize, len
             }
         });
     }
+    let cycles: u32 = running.join_all().await.into_iter().sum();
     // The time includes the last cycles, which end after the turn.
-    f64::from(running.join_all().await.into_iter().sum::<u32>()) / started.elapsed().as_secs_f64()
+    f64::from(cycles) / started.elapsed().as_secs_f64()
 }

@@ -29,8 +29,10 @@ impl Orders {
         for worker in 0..count {
             let orders = Arc::clone(self);
             workers.spawn(async move {
+                // Spread the workers' starts over one second.
                 sleep(Duration::from_secs(1) * worker / count).await;
                 loop {
+                    // On a separate task, the order completes even if the worker is aborted.
                     tokio::spawn(Arc::clone(&orders).serve()).await.unwrap();
                 }
             });
@@ -71,7 +73,8 @@ impl Orders {
     }
 
     async fn serve(self: Arc<Self>) {
-        let lock = self.client.lock(format!("orders/{}", self.arrived.fetch_add(1, Relaxed))).wait(WAIT);
+        let number = self.arrived.fetch_add(1, Relaxed);
+        let lock = self.client.lock(format!("orders/{number}")).wait(WAIT);
         let result = async {
             let guard = lock.await?;
             sleep(HOLD).await;

@@ -41,7 +41,10 @@ pub(crate) fn name(kind: Kind) -> Option<&'static str> {
 pub(crate) async fn connect(service: &Service) -> Option<Arc<dyn Client>> {
     let url = service.url();
     Some(match service.deployment.kind {
-        Kind::File => Arc::new(Flock(PathBuf::from(url.strip_prefix("file:").unwrap()).with_file_name(""))),
+        Kind::File => {
+            let lock_directory = PathBuf::from(url.strip_prefix("file:").unwrap());
+            Arc::new(Flock { directory: lock_directory.with_file_name("") })
+        }
         Kind::Redis | Kind::Redlock => {
             let urls = service.addresses().into_iter().map(|address| format!("redis://{address}"));
             Arc::new(rslock::LockManager::new(urls.collect()))
@@ -57,15 +60,21 @@ pub(crate) async fn connect(service: &Service) -> Option<Arc<dyn Client>> {
     })
 }
 
-/// The directory of the lock files.
-struct Flock(PathBuf);
+/// flock(2) on one file for each lock.
+struct Flock {
+    directory: PathBuf,
+}
 
 #[async_trait]
 impl Client for Flock {
     async fn acquire(&self, name: &str) -> Held {
-        let path = self.0.join(name);
-        let lock = move || File::create(path).and_then(|file| file.lock().map(|()| file));
-        let file = spawn_blocking(lock).await.unwrap().unwrap();
+        let path = self.directory.join(name);
+        let lock = move || {
+            let file = File::create(path).unwrap();
+            file.lock().unwrap();
+            file
+        };
+        let file = spawn_blocking(lock).await.unwrap();
         Box::pin(async move { drop(file) })
     }
 }
@@ -96,7 +105,9 @@ impl Client for LockService {
     async fn acquire(&self, name: &str) -> Held {
         let mut locks = self.locks.clone();
         let held = locks.lock(name, Some(etcd_client::LockOptions::new().with_lease(self.lease))).await.unwrap();
-        Box::pin(async move { _ = locks.unlock(held.key()).await.unwrap() })
+        Box::pin(async move {
+            locks.unlock(held.key()).await.unwrap();
+        })
     }
 }
 
@@ -140,7 +151,9 @@ impl Client for AdvisoryLocks {
         self.client.execute(&self.lock, &[&name]).await.unwrap();
         let locks = self.clone();
         let name = name.to_owned();
-        Box::pin(async move { _ = locks.client.execute(&locks.unlock, &[&name]).await.unwrap() })
+        Box::pin(async move {
+            locks.client.execute(&locks.unlock, &[&name]).await.unwrap();
+        })
     }
 }
 
@@ -161,9 +174,12 @@ impl NamedLocks {
 #[async_trait]
 impl Client for NamedLocks {
     async fn acquire(&self, name: &str) -> Held {
-        let connection = Arc::clone(&self.connections[self.hasher.hash_one(name) as usize % MYSQL_CONNECTIONS]);
+        let index = self.hasher.hash_one(name) as usize % MYSQL_CONNECTIONS;
+        let connection = Arc::clone(&self.connections[index]);
         sqlx::query("DO GET_LOCK(?, 3600)").bind(name).execute(&mut *connection.lock().await).await.unwrap();
         let release = sqlx::query("DO RELEASE_LOCK(?)").bind(name.to_owned());
-        Box::pin(async move { _ = release.execute(&mut *connection.lock().await).await.unwrap() })
+        Box::pin(async move {
+            release.execute(&mut *connection.lock().await).await.unwrap();
+        })
     }
 }

@@ -7,7 +7,7 @@ use lock_matrix::{Access, Deployment, Kind, Options};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// Until then, a new Redlock server's vote counts only if all servers agree.
+/// For this long after its start, a Redlock server's vote counts only if all servers agree.
 const REDLOCK_WARM_UP: Duration = Duration::from_secs(62);
 
 /// How many of etcd's revisions a compaction keeps. Watches that are being created need the latest ones.
@@ -35,7 +35,9 @@ impl Service {
         let deployment = Deployment::start_with(kind, options).await.unwrap();
         let mut compaction = JoinSet::new();
         match kind {
-            Kind::Etcd => _ = compaction.spawn(compact(deployment.addresses()[0].to_string(), compaction_interval)),
+            Kind::Etcd => {
+                compaction.spawn(compact(deployment.addresses()[0].to_string(), compaction_interval));
+            }
             Kind::Redlock => sleep(REDLOCK_WARM_UP).await,
             _ => {}
         }

@@ -26,6 +26,11 @@ pub(crate) fn number(value: f64) -> String {
     if value < 10.0 { format!("{value:.1}") } else { format!("{value:.0}") }
 }
 
+/// Formats the result of each candidate, and joins them into one cell.
+pub(crate) fn side_by_side<T>(results: &[T], format: impl Fn(&T) -> String) -> String {
+    Vec::from_iter(results.iter().map(format)).join(" / ")
+}
+
 pub(crate) fn milliseconds(time: Duration) -> String {
     format!("{} ms", number(time.as_secs_f64() * 1000.0))
 }

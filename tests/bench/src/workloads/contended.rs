@@ -9,8 +9,8 @@ use super::Settings;
 use crate::chart::Series;
 use crate::client::Client;
 use crate::service::Service;
-use crate::table::{milliseconds, number, print_head, print_row};
-use crate::turns::{Turns, median, ratio};
+use crate::table::{milliseconds, number, print_head, print_row, side_by_side};
+use crate::turns::{Turns, median, ratio_to_peer};
 use crate::{peers, process};
 
 /// How long each holder sleeps. That takes about 2 ms on tokio's timer.
@@ -35,29 +35,48 @@ pub(crate) async fn run(settings: &Settings, turns: Turns, clients: u16) -> Seri
     let mut series = Series { title: format!("{clients} clients on one lock"), ratios: Vec::new() };
     for &kind in &settings.backends {
         let service = Service::start(kind, settings.round_trip, settings.compaction).await;
-        let mut crowds: Vec<Vec<Arc<dyn Client>>> = vec![Vec::new(), Vec::new()];
+        let mut own_clients: Vec<Arc<dyn Client>> = Vec::new();
+        let mut peer_clients = Vec::new();
         for _ in 0..clients {
-            crowds[0].push(Arc::new(service.builder().build()));
-            crowds[1].extend(peers::connect(&service).await);
+            own_clients.push(Arc::new(service.builder().build()));
+            peer_clients.extend(peers::connect(&service).await);
         }
-        crowds.retain(|crowd| !crowd.is_empty());
+        let mut crowds = vec![own_clients];
+        if !peer_clients.is_empty() {
+            crowds.push(peer_clients);
+        }
         let results = turns.take(&crowds, async |crowd| compete(crowd, turns.length).await).await;
 
-        let rates = |turns: &[Turn]| Vec::from_iter(turns.iter().map(|turn| turn.cycles_per_second));
-        let relative = results.get(1).map(|peer| ratio(&rates(&results[0]), &rates(peer)));
-        let both = |cell: &dyn Fn(&[Turn]) -> String| Vec::from_iter(results.iter().map(|it| cell(it))).join(" / ");
+        let rates = Vec::from_iter(results.iter().map(|turns| cycle_rates(turns)));
+        let relative = ratio_to_peer(&rates);
         let cells = [
             peers::name(kind).unwrap_or("none").to_owned(),
-            both(&|turns| number(median(rates(turns)))),
+            side_by_side(&results, |turns| number(median(cycle_rates(turns)))),
             relative.map(|ratio| format!("{ratio:.2}")).unwrap_or_default(),
-            both(&|turns| format!("{} ms", number(median(turns.iter().flat_map(|it| it.hand_offs.clone())) * 1e3))),
-            both(&|turns| milliseconds(turns.iter().map(|turn| turn.longest_wait).max().unwrap())),
-            both(&|turns| number(median(turns.iter().map(|turn| turn.switches_per_cycle)))),
+            side_by_side(&results, |turns| format!("{} ms", number(median_hand_off_millis(turns)))),
+            side_by_side(&results, |turns| milliseconds(longest_wait(turns))),
+            side_by_side(&results, |turns| number(median_switches(turns))),
         ];
         print_row(kind, &cells);
         series.ratios.push(relative);
     }
     series
+}
+
+fn cycle_rates(turns: &[Turn]) -> Vec<f64> {
+    turns.iter().map(|turn| turn.cycles_per_second).collect()
+}
+
+fn median_hand_off_millis(turns: &[Turn]) -> f64 {
+    median(turns.iter().flat_map(|turn| turn.hand_offs.clone())) * 1000.0
+}
+
+fn longest_wait(turns: &[Turn]) -> Duration {
+    turns.iter().map(|turn| turn.longest_wait).max().unwrap()
+}
+
+fn median_switches(turns: &[Turn]) -> f64 {
+    median(turns.iter().map(|turn| turn.switches_per_cycle))
 }
 
 async fn compete(crowd: &[Arc<dyn Client>], length: Duration) -> Turn {
@@ -80,11 +99,11 @@ async fn compete(crowd: &[Arc<dyn Client>], length: Duration) -> Turn {
 async fn contend(client: Arc<dyn Client>, turn: Arc<Mutex<Turn>>, end: Instant) {
     loop {
         let requested_at = Instant::now();
-        let held = client.acquire("crowd").await;
+        let release = client.acquire("crowd").await;
         turn.lock().unwrap().record_grant(requested_at);
         sleep(HOLD).await;
         turn.lock().unwrap().released_at = Some(Instant::now());
-        held.await;
+        release.await;
         if Instant::now() >= end {
             return;
         }

@@ -15,11 +15,16 @@ use crate::table::{print_head, print_row};
 const DEFAULT_ROUND_TRIP: Duration = Duration::from_millis(70);
 const HELD_LOCKS: usize = 100;
 
-type Fault = fn(&Relay);
-
 /// How the relays fail, and for how long.
-const OUTAGES: [(Fault, Duration); 2] =
-    [(Relay::black_hole, Duration::from_secs(20)), (refuse, Duration::from_secs(60))];
+struct Outage {
+    fault: fn(&Relay),
+    duration: Duration,
+}
+
+const OUTAGES: [Outage; 2] = [
+    Outage { fault: Relay::black_hole, duration: Duration::from_secs(20) },
+    Outage { fault: refuse, duration: Duration::from_secs(60) },
+];
 
 /// A cell of the table, and whether its figure is within the limit.
 struct Checked {
@@ -37,7 +42,7 @@ pub(crate) async fn run(settings: &Settings) {
         let orders = Orders::new(LockConfig::from(&deployment.url()).connect().await.unwrap());
         let capacity = capacity(&orders).await;
         let mut results = vec![overload(&orders, capacity).await];
-        for (fault, duration) in OUTAGES {
+        for Outage { fault, duration } in OUTAGES {
             let rate = capacity * 0.8;
             let _arrivals = orders.start_arrivals(rate);
             sleep(Duration::from_secs(3)).await;
@@ -60,7 +65,9 @@ async fn capacity(orders: &Arc<Orders>) -> f64 {
     let mut capacity: f64 = 0.0;
     for count in [64, 256, 1024, 4096, 8192] {
         let workers = orders.start_workers(count);
-        let rate = mean(&orders.throughput(6).await[2..]);
+        let rates = orders.throughput(6).await;
+        // The first two seconds are a warm-up.
+        let rate = mean(&rates[2..]);
         drop(workers);
         orders.wait_until_idle().await;
         let is_saturated = rate < capacity * 1.5;

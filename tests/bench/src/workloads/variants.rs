@@ -15,13 +15,14 @@ use crate::turns::{Turns, ratio};
 const OTHER_READERS: usize = 100;
 const PERMITS: usize = 100;
 
-/// No cycle waits for it, since each holder releases its lock.
+/// No cycle waits for this delay, since each holder releases its lock.
 const TAKEOVER_DELAY: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(settings: &Settings, turns: Turns) {
     let readers = format!("reader beside {OTHER_READERS}");
     let semaphore = format!("1 of {PERMITS} permits");
-    print_head(&["backend", "`on_runtime`", "`takeover_delay`", &semaphore, "reader", &readers]);
+    let columns = ["backend", "`on_runtime`", "`takeover_delay`", &semaphore, "reader", &readers];
+    print_head(&columns);
     for &kind in &settings.backends {
         let mut service = Service::start(kind, settings.round_trip, settings.compaction).await;
         service.use_one_member();
@@ -37,8 +38,11 @@ pub(crate) async fn run(settings: &Settings, turns: Turns) {
             candidates.push(Arc::new(Reader::beside(OTHER_READERS, &client).await));
         }
         let rates = turns.take(&candidates, async |client| uncontended_rate(client, 1, turns.length).await).await;
-        let mut cells = Vec::from_iter(rates[1..].iter().map(|variant| format!("{:.1}", ratio(&rates[0], variant))));
-        cells.resize(5, String::new());
+
+        let (baseline, variants) = rates.split_first().unwrap();
+        let mut cells = Vec::from_iter(variants.iter().map(|variant| format!("{:.1}", ratio(baseline, variant))));
+        // A backend without shared locks leaves the last columns empty.
+        cells.resize(columns.len() - 1, String::new());
         print_row(kind, &cells);
     }
 }
