@@ -1,7 +1,7 @@
 //! Stands for the driver, the caller and the lease of one claim.
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use lock_core::{BootTime, Claim, Error, ErrorKind, LockName, OwnerId};
 
@@ -11,7 +11,8 @@ use crate::lifecycle::{AcquireOptions, Action, Admission, Conditions, Event, Lif
 use crate::scenario::{Scenario, TTL};
 use crate::service::{Request, Response};
 
-/// A lifecycle has errors and a claim, which cannot be hashed. Its `Debug` output shows all of it.
+/// A hashable lifecycle. Its errors and its claim cannot be hashed, so this hashes its `Debug` output, which shows all
+/// of its state.
 #[derive(Clone, Debug)]
 pub(crate) struct Snapshot {
     pub(crate) lifecycle: Arc<Lifecycle>,
@@ -42,7 +43,9 @@ impl Snapshot {
         let state = STATES.iter().position(|state| name.starts_with(state)).unwrap();
         let mut hasher = DefaultHasher::new();
         // The history of a claim that has left nothing behind makes no difference.
-        (name != "Done" || lifecycle.remote.needs_release()).then_some(&text).hash(&mut hasher);
+        if name != "Done" || lifecycle.remote.needs_release() {
+            text.hash(&mut hasher);
+        }
         Self { lifecycle: Arc::new(lifecycle), hash: hasher.finish(), state }
     }
 }
@@ -104,23 +107,31 @@ pub(crate) enum Stage {
     Orphaned,
 }
 
-pub(crate) const START: BootTime = BootTime::from_boot(std::time::Duration::ZERO);
+pub(crate) const START: BootTime = BootTime::from_boot(Duration::ZERO);
 
 fn owner(number: u128) -> OwnerId {
     format!("{number:032x}").parse().unwrap()
 }
 
 impl Keeper {
-    pub(crate) fn new(scenario: &Scenario, is_first: bool) -> Self {
-        let wait = scenario.wait.filter(|_| is_first);
+    /// Returns the keeper of the first claim, which has the scenario's options.
+    pub(crate) fn first(scenario: &Scenario) -> Self {
+        Self::new(scenario, owner(1), scenario.wait, scenario.hold)
+    }
+
+    /// Returns the keeper of the second claim, which makes a single attempt and never extends its lease.
+    pub(crate) fn second(scenario: &Scenario) -> Self {
+        Self::new(scenario, owner(0), None, HoldOptions { auto_extend: false, ..HoldOptions::default() })
+    }
+
+    fn new(scenario: &Scenario, owner: OwnerId, wait: Option<Duration>, hold: HoldOptions) -> Self {
         let mut claim = Claim::new(LockName::new("a").unwrap(), TTL);
-        claim.owner = owner(is_first.into());
+        claim.owner = owner;
         claim.may_queue = wait.is_some();
         claim.about.since = SystemTime::UNIX_EPOCH;
         let deadline = wait.map_or(NEVER, |wait| START + wait);
         let acquire =
             AcquireOptions { deadline, finishes_first_attempt: false, follows_response: false, retries_until: None };
-        let hold = if is_first { scenario.hold } else { HoldOptions { auto_extend: false, ..HoldOptions::default() } };
         Self::of(Lifecycle::new(claim, &scenario.settings.capabilities, acquire, hold))
     }
 
@@ -154,12 +165,17 @@ impl Keeper {
         self.lease.is_some_and(|lease| lease.status == LeaseStatus::Active && now < lease.deadline)
     }
 
+    /// Makes a wakeup due immediately, unless the keeper is done.
     pub(crate) fn signal(&mut self) {
-        self.wakes_at = self.wakes_at.map(|_| START);
+        if self.wakes_at.is_some() {
+            self.wakes_at = Some(START);
+        }
     }
 
     pub(crate) fn end_lease(&mut self, status: LeaseStatus) {
-        if let Some(lease) = self.lease.as_mut().filter(|lease| lease.status == LeaseStatus::Active) {
+        if let Some(lease) = &mut self.lease
+            && lease.status == LeaseStatus::Active
+        {
             lease.status = status;
         }
     }
@@ -167,21 +183,22 @@ impl Keeper {
     pub(crate) fn start_call(&mut self, index: usize) {
         let call = &mut self.calls[index];
         call.stage = Stage::Sent;
-        let is_release = matches!(call.request, Request::Release { .. });
-        self.has_sent_after_release |= !is_release && self.released == Some(call.owner);
-        if is_release {
+        if matches!(call.request, Request::Release { .. }) {
             self.released = Some(call.owner);
+        } else if self.released == Some(call.owner) {
+            self.has_sent_after_release = true;
         }
     }
 
     /// Stops waiting for the calls that `is_cancelled` selects.
     pub(crate) fn cancel(&mut self, is_cancelled: impl Fn(&Call) -> bool) {
-        self.calls.retain_mut(|call| {
+        for call in &mut self.calls {
             if is_cancelled(call) && call.stage == Stage::Sent {
                 call.stage = Stage::Orphaned;
             }
-            !is_cancelled(call) || call.stage == Stage::Orphaned
-        });
+        }
+        // An orphaned call remains, because its request can still arrive.
+        self.calls.retain(|call| call.stage == Stage::Orphaned || !is_cancelled(call));
     }
 
     /// Returns the keeper that the lifecycle has started for its old owner ID, if any.
@@ -210,12 +227,16 @@ impl Keeper {
             }
             action => self.perform(action, claim, now),
         });
+
+        // An action may have signalled an earlier wakeup. A deadline of `None` wins, since the keeper is then done.
         self.wakes_at = deadline.min(self.wakes_at);
         self.snapshot = Snapshot::new(lifecycle);
         if deadline.is_none() {
-            // So that equivalent states are equal.
+            // Clear what no longer matters, so that equivalent states are equal.
             self.lease.take_if(|lease| lease.status != LeaseStatus::Active);
-            (self.command, self.old_claim, self.is_closing) = (None, None, false);
+            self.command = None;
+            self.old_claim = None;
+            self.is_closing = false;
             self.is_overloaded = false;
         }
         old

@@ -11,7 +11,8 @@ use crate::lifecycle::Event;
 use crate::scenario::{Scenario, TICK, TTL};
 use crate::service::{Request, Response, Service};
 
-/// The index of the second claim's keeper.
+// The indexes of the two claims' keepers.
+const FIRST: usize = 0;
 const SECOND: usize = 1;
 
 #[derive(Clone, Debug, PartialEq, Hash)]
@@ -60,15 +61,17 @@ impl Model for Scenario {
     type Action = Step;
 
     fn init_states(&self) -> Vec<World> {
-        let keepers = vec![Keeper::new(self, true), Keeper::new(self, false)];
+        let keepers = vec![Keeper::first(self), Keeper::second(self)];
         let disturbances = self.disturbances;
         vec![World { now: START, service: Service::default(), keepers, disturbances, had_late_request: false }]
     }
 
     fn actions(&self, world: &World, steps: &mut Vec<Step>) {
-        steps.extend((world.now < START + TICK * self.ticks).then_some(Step::Tick));
+        if world.now < START + TICK * self.ticks {
+            steps.push(Step::Tick);
+        }
         for (index, keeper) in world.keepers.iter().enumerate() {
-            steps.extend(world.normal_steps(keeper).map(|step| Step::Normal(index, step)));
+            steps.extend(world.normal_steps(keeper).into_iter().map(|step| Step::Normal(index, step)));
             if index != SECOND && world.disturbances > 0 && keeper.wakes_at.is_some() {
                 steps.extend(world.disturbances_of(keeper).into_iter().map(|step| Step::Disturb(index, step)));
             }
@@ -80,7 +83,7 @@ impl Model for Scenario {
         world.apply(self, step);
         // Once the second claim has started, nothing delays it. That saves most of the states.
         while world.keepers[SECOND].has_started() {
-            let next = world.normal_steps(&world.keepers[SECOND]).find(|step| *step != Normal::Release);
+            let next = world.normal_steps(&world.keepers[SECOND]).into_iter().find(|step| *step != Normal::Release);
             let Some(step) = next else { break };
             world.apply(self, Step::Normal(SECOND, step));
         }
@@ -88,8 +91,9 @@ impl Model for Scenario {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
+        // A property's condition cannot capture a variable, so the state is a const parameter.
         fn reaches<const STATE: usize>() -> Property<Scenario> {
-            Property::sometimes(STATES[STATE], |_, world: &World| world.keepers[0].snapshot.state == STATE)
+            Property::sometimes(STATES[STATE], |_, world: &World| world.keepers[FIRST].snapshot.state == STATE)
         }
         let mut properties = vec![
             Property::<Self>::always("exclusion", |_, world| {
@@ -99,11 +103,10 @@ impl Model for Scenario {
                 world.keepers.iter().all(|keeper| !keeper.has_sent_after_release)
             }),
             Property::<Self>::always("one reply", |_, world| {
-                let is_unanswered = |keeper: &Keeper| keeper.replies == 0 && !keeper.is_caller_gone;
-                world
-                    .keepers
-                    .iter()
-                    .all(|keeper| keeper.replies <= 1 && !(keeper.wakes_at.is_none() && is_unanswered(keeper)))
+                world.keepers.iter().all(|keeper| match keeper.replies {
+                    0 => keeper.wakes_at.is_some() || keeper.is_caller_gone,
+                    replies => replies == 1,
+                })
             }),
             Property::<Self>::always("nothing is forgotten", |scenario, world| {
                 let mut entries = world.service.holder.iter().chain(&world.service.waiter);
@@ -130,7 +133,8 @@ impl World {
             Step::Normal(index, step) => (index, self.proceed(scenario, index, step)),
             Step::Disturb(index, disturbance) => (index, self.disturb(index, disturbance)),
         };
-        if let Some(old) = event.and_then(|event| self.keepers[index].handle(scenario, self.now, event)) {
+        let Some(event) = event else { return };
+        if let Some(old) = self.keepers[index].handle(scenario, self.now, event) {
             self.keepers[index].old_claim = Some(self.keepers.len());
             self.keepers.push(old);
         }
@@ -143,17 +147,24 @@ impl World {
         keeper.wakes_at.is_some() || (remote.needs_release() && is_unexpired)
     }
 
-    fn normal_steps(&self, keeper: &Keeper) -> impl Iterator<Item = Normal> + use<> {
+    fn normal_steps(&self, keeper: &Keeper) -> Vec<Normal> {
         let is_due = keeper.wakes_at.is_some_and(|deadline| deadline <= self.now);
         let is_old_done = keeper.old_claim.is_some_and(|old| self.keepers[old].wakes_at.is_none());
-        let steps = [
-            (is_due, Normal::Wakeup),
-            (keeper.is_overloaded && STATES[keeper.snapshot.state] == "Delayed", Normal::Admit),
-            (is_old_done && keeper.wakes_at.is_some(), Normal::OldClaimDone),
-            (keeper.holds(self.now), Normal::Release),
-        ];
-        let calls = (0..keeper.calls.len()).map(Normal::Call);
-        steps.into_iter().filter_map(|(is_possible, step)| is_possible.then_some(step)).chain(calls)
+        let mut steps = Vec::new();
+        if is_due {
+            steps.push(Normal::Wakeup);
+        }
+        if keeper.is_overloaded && STATES[keeper.snapshot.state] == "Delayed" {
+            steps.push(Normal::Admit);
+        }
+        if is_old_done && keeper.wakes_at.is_some() {
+            steps.push(Normal::OldClaimDone);
+        }
+        if keeper.holds(self.now) {
+            steps.push(Normal::Release);
+        }
+        steps.extend((0..keeper.calls.len()).map(Normal::Call));
+        steps
     }
 
     fn disturbances_of(&self, keeper: &Keeper) -> Vec<Disturbance> {
@@ -162,15 +173,27 @@ impl World {
             if matches!(call.stage, Stage::Sent | Stage::Responded(_)) {
                 possible.extend([Disturbance::Timeout(index), Disturbance::Panic]);
                 let may_be_overdue = !call.is_overdue && matches!(call.request, Request::Acquire { .. });
-                possible.extend(may_be_overdue.then_some(Disturbance::Overdue(index)));
+                if may_be_overdue {
+                    possible.push(Disturbance::Overdue(index));
+                }
             }
-            possible.extend((call.stage == Stage::Sent).then_some(Disturbance::Reject(index)));
+            if call.stage == Stage::Sent {
+                possible.push(Disturbance::Reject(index));
+            }
         }
-        possible.extend(keeper.is_watching.then_some(Disturbance::Hint));
-        possible.extend((keeper.replies == 0 && !keeper.is_caller_gone).then_some(Disturbance::Cancel));
-        possible.extend((!keeper.is_closing).then_some(Disturbance::Close));
+        if keeper.is_watching {
+            possible.push(Disturbance::Hint);
+        }
+        if keeper.replies == 0 && !keeper.is_caller_gone {
+            possible.push(Disturbance::Cancel);
+        }
+        if !keeper.is_closing {
+            possible.push(Disturbance::Close);
+        }
         let needs_admission = matches!(STATES[keeper.snapshot.state], "Queued" | "BackingOff" | "Retrying");
-        possible.extend((needs_admission && !keeper.is_overloaded).then_some(Disturbance::Overload));
+        if needs_admission && !keeper.is_overloaded {
+            possible.push(Disturbance::Overload);
+        }
         if keeper.holds(self.now) && keeper.command.is_none() {
             possible.extend([CommandKind::Extend(TTL + TICK), CommandKind::Verify].map(Disturbance::Command));
         }
@@ -197,7 +220,10 @@ impl World {
                 match stage {
                     Stage::Spawned => keeper.start_call(number),
                     Stage::Sent => keeper.calls[number].stage = Stage::Responded(arrive()),
-                    Stage::Responded(response) => return Some(event_of(keeper.calls.remove(number).request, response)),
+                    Stage::Responded(response) => {
+                        keeper.calls.remove(number);
+                        return Some(event_of(request, response));
+                    }
                     Stage::Orphaned => {
                         arrive();
                         keeper.calls.remove(number);
@@ -223,13 +249,16 @@ impl World {
                 return Some(event_of(call.request, Response::Timeout));
             }
             Disturbance::Reject(number) => {
-                return Some(event_of(keeper.calls.remove(number).request, Response::Rejection));
+                let call = keeper.calls.remove(number);
+                return Some(event_of(call.request, Response::Rejection));
             }
             Disturbance::Panic => {
                 let lease = keeper.lease.take().filter(|lease| lease.status != LeaseStatus::Lost);
                 keeper.cancel(|_| true);
-                (keeper.is_caller_gone, keeper.is_watching) = (true, false);
-                (keeper.command, keeper.old_claim) = (None, None);
+                keeper.is_caller_gone = true;
+                keeper.is_watching = false;
+                keeper.command = None;
+                keeper.old_claim = None;
                 return Some(Event::Panicked(lease.map(|lease| lease.deadline)));
             }
             Disturbance::Hint => {

@@ -43,35 +43,47 @@ impl Service {
         self.waiter.take_if(|entry| entry.expires_at <= now);
     }
 
-    pub(crate) fn handle(&mut self, kind: &Capabilities, now: BootTime, owner: OwnerId, request: Request) -> Response {
-        let entry = |ttl| Entry { owner, expires_at: if kind.ttl_per == TtlPer::Session { NEVER } else { now + ttl } };
+    pub(crate) fn handle(
+        &mut self,
+        capabilities: &Capabilities,
+        now: BootTime,
+        owner: OwnerId,
+        request: Request,
+    ) -> Response {
+        let entry =
+            |ttl| Entry { owner, expires_at: if capabilities.ttl_per == TtlPer::Session { NEVER } else { now + ttl } };
         let is_own = |entry: &mut Entry| entry.owner == owner;
         match request {
             Request::Acquire { .. } if self.tombstones.contains(&owner) => Response::Refusal,
             Request::Acquire { ttl, may_queue } => {
                 self.waiter.take_if(is_own);
-                if self.holder.map_or(self.waiter.is_none(), |holder| holder.owner == owner) {
-                    return self.keep(entry(ttl));
+                let is_granted = match self.holder {
+                    Some(holder) => holder.owner == owner,
+                    None => self.waiter.is_none(),
+                };
+                if is_granted {
+                    return self.grant(entry(ttl));
                 }
-                if may_queue && kind.order == Order::Fifo && self.waiter.is_none() {
+                if may_queue && capabilities.order == Order::Fifo && self.waiter.is_none() {
                     self.waiter = Some(entry(ttl));
                 }
                 Response::Refusal
             }
-            Request::Extend(request) if self.holder.as_mut().is_some_and(is_own) => self.keep(entry(request.ttl)),
+            Request::Extend(request) if self.holder.as_mut().is_some_and(is_own) => self.grant(entry(request.ttl)),
             Request::Extend(_) => Response::Refusal,
             Request::Release { unsure } => {
                 if unsure && !self.tombstones.contains(&owner) {
                     self.tombstones.push(owner);
                 }
                 self.waiter.take_if(is_own);
-                if self.holder.take_if(is_own).is_some() { Response::Success } else { Response::Refusal }
+                let released = self.holder.take_if(is_own);
+                if released.is_some() { Response::Success } else { Response::Refusal }
             }
         }
     }
 
-    /// A grant is never shortened.
-    fn keep(&mut self, entry: Entry) -> Response {
+    /// Stores or extends a grant, and never shortens one.
+    fn grant(&mut self, entry: Entry) -> Response {
         let expires_at = self.holder.map_or(entry.expires_at, |holder| holder.expires_at.max(entry.expires_at));
         self.holder = Some(Entry { expires_at, ..entry });
         Response::Success

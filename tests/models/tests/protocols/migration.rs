@@ -21,7 +21,7 @@ enum Mutant {
     OldOffsetOnReturn,
 }
 
-/// Ordered as its watermark is.
+/// The migration's record. Records have the same order as the watermarks that encode them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Record {
     switches: u8,
@@ -30,8 +30,19 @@ struct Record {
 
 impl Record {
     fn active(self) -> usize {
-        usize::from(self.switches % 2)
+        if self.switches.is_multiple_of(2) { OLD } else { NEW }
     }
+}
+
+fn other_side(side: usize) -> usize {
+    if side == OLD { NEW } else { OLD }
+}
+
+/// A switch whose record has been written to only one service so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Switch {
+    record: Record,
+    pending_side: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -81,8 +92,7 @@ struct State {
     has_lost_copy: bool,
     /// The result of the last complete switch.
     finished: Record,
-    /// A switch in progress, and the service that it has yet to write to.
-    switching: Option<(Record, usize)>,
+    switching: Option<Switch>,
     attempts: u8,
     /// The highest token that any client has received.
     highest: u8,
@@ -129,11 +139,15 @@ impl Protocol {
         state.clients.iter().enumerate().filter(is_valid).map(|(_, client)| client)
     }
 
+    /// Performs the next step of a client. Returns `None` if that step is not possible.
     fn proceed(&self, state: &mut State, index: usize) -> Option<()> {
         let client = &mut state.clients[index];
         let steps = self.steps(client.config);
         if client.step == 0 {
-            state.attempts = Some(state.attempts + 1).filter(|attempts| *attempts <= self.max_attempts)?;
+            if state.attempts >= self.max_attempts {
+                return None;
+            }
+            state.attempts += 1;
         }
         match *steps.get(client.step)? {
             Step::Lock(side) if state.owners[side].is_none() => {
@@ -145,7 +159,9 @@ impl Protocol {
             Step::WriteBack => {
                 let newest = client.read[OLD].max(client.read[NEW]);
                 for (copy, read) in state.copies.iter_mut().zip(client.read) {
-                    *copy = if read < newest { newest.max(*copy) } else { *copy };
+                    if read < newest {
+                        *copy = newest.max(*copy);
+                    }
                 }
                 client.read = [newest; 2];
             }
@@ -165,7 +181,10 @@ impl Protocol {
         let from = state.finished.active();
         let offset = match self.mutant {
             Some(Mutant::OldOffsetOnReturn) if from == NEW => 0,
-            _ => (state.last_tokens[from] + offset + self.max_attempts).saturating_sub(state.last_tokens[1 - from]),
+            _ => {
+                let highest_possible = state.last_tokens[from] + offset + self.max_attempts;
+                highest_possible.saturating_sub(state.last_tokens[other_side(from)])
+            }
         };
         Record { switches: switches + 1, offset }
     }
@@ -176,10 +195,11 @@ impl Model for Protocol {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        let state = |last_tokens| State {
+        let state = State {
             clients: [Client::idle(Config::Single(Record::default())); CLIENTS],
             owners: [None; 2],
-            last_tokens,
+            // Only the old service has issued tokens.
+            last_tokens: [20, 0],
             copies: Default::default(),
             has_lost_copy: false,
             finished: Record::default(),
@@ -187,7 +207,7 @@ impl Model for Protocol {
             attempts: 0,
             highest: 0,
         };
-        vec![state([20, 0])]
+        vec![state]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
@@ -204,13 +224,19 @@ impl Model for Protocol {
         let is_rolled_out = state.clients.iter().all(|client| client.config == Config::Both);
         let may_switch = is_rolled_out || self.mutant == Some(Mutant::EarlySwitch);
         for side in [OLD, NEW] {
-            actions.extend(state.owners[side].map(|_| Action::LoseLock(side)));
-            actions.extend((!state.has_lost_copy && state.copies[side].switches > 0).then_some(Action::LoseCopy(side)));
+            if state.owners[side].is_some() {
+                actions.push(Action::LoseLock(side));
+            }
+            if !state.has_lost_copy && state.copies[side].switches > 0 {
+                actions.push(Action::LoseCopy(side));
+            }
             if may_switch && state.switching.is_none() && state.finished.switches < 2 {
                 actions.push(Action::BeginSwitch(side));
             }
         }
-        actions.extend(state.switching.map(|_| Action::FinishSwitch));
+        if state.switching.is_some() {
+            actions.push(Action::FinishSwitch);
+        }
     }
 
     fn next_state(&self, state: &State, action: Action) -> Option<State> {
@@ -219,7 +245,11 @@ impl Model for Protocol {
             Action::Proceed(index) => self.proceed(&mut state, index)?,
             Action::Stop(index) => {
                 state.clients[index] = Client::idle(state.clients[index].config);
-                state.owners = state.owners.map(|owner| owner.filter(|owner| *owner != index));
+                for owner in &mut state.owners {
+                    if *owner == Some(index) {
+                        *owner = None;
+                    }
+                }
             }
             Action::Reconfigure(index, config) => state.clients[index].config = config,
             Action::LoseLock(side) => state.owners[side] = None,
@@ -230,11 +260,11 @@ impl Model for Protocol {
             Action::BeginSwitch(side) => {
                 let record = self.next_record(&state);
                 state.copies[side] = record;
-                state.switching = Some((record, 1 - side));
+                state.switching = Some(Switch { record, pending_side: other_side(side) });
             }
             Action::FinishSwitch => {
-                let (record, side) = state.switching.take()?;
-                state.copies[side] = record;
+                let Switch { record, pending_side } = state.switching.take()?;
+                state.copies[pending_side] = record;
                 state.finished = record;
             }
         }

@@ -22,8 +22,10 @@ fn violation(model: Redlock) -> Option<String> {
 
 fn assert_sound(servers: usize) {
     for focus in [Focus::Holders, Focus::Tokens, Focus::Restores] {
-        for (are_new, legacy) in [(true, None), (false, None), (false, Some(0)), (false, Some(1))] {
-            assert_eq!(violation(Redlock { servers, are_new, legacy, focus, flaw: None }), None);
+        let model = Redlock { servers, are_new: false, legacy: None, focus, flaw: None };
+        assert_eq!(violation(Redlock { are_new: true, ..model }), None);
+        for legacy in [None, Some(0), Some(1)] {
+            assert_eq!(violation(Redlock { legacy, ..model }), None);
         }
     }
 }

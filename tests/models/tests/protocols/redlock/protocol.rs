@@ -4,13 +4,19 @@ use lock_redlock::majority::{Votes, majority};
 use lock_redlock::rules::{Action, Decision, Grant};
 use stateright::{Model, Property};
 
-use crate::redlock::state::{CLIENTS, Client, LEASE, Round, Server, State};
+use crate::redlock::state::{CLIENTS, Client, LEASE, Lease, Round, Server, State};
 
 /// The length of a tick in microseconds, the unit of tokens.
 pub(crate) const TICK: u64 = 30_000_000;
 
 /// The maximum error of a client's clock: as much as a server tolerates.
 const CLOCK_ERROR: u64 = 10_000_000;
+
+/// A run starts late enough for a token from a clock that is three ticks behind to be positive.
+const FIRST_TICK: u8 = 4;
+
+/// The tick at which a run that checks tokens ends.
+const LAST_TICK: u8 = 7;
 
 /// Two clients that compete for one lock.
 #[derive(Clone, Copy, Debug)]
@@ -106,6 +112,7 @@ impl Redlock {
         }
     }
 
+    /// Applies a client's request at `server`, and returns whether the server accepts it.
     fn decide(&self, server: &mut Server, action: Action, now: u8, client: usize) -> bool {
         let mut time = u64::from(now) * TICK;
         match action {
@@ -144,6 +151,36 @@ impl Redlock {
         proposal.is_some_and(|grant| self.decide(&mut server, Action::Restore(grant), state.now, client))
     }
 
+    /// Liveness: a holder retries its restore, so a server that accepts it whenever it is free is repaired.
+    fn holder_can_restore(&self, state: &State) -> bool {
+        if self.focus != Focus::Restores || self.legacy.is_some() {
+            return true;
+        }
+        let granted = (0..CLIENTS).filter(|client| state.clients[*client].was_granted);
+        let newest = granted.max_by_key(|client| state.clients[*client].proposal.map(|grant| grant.token));
+        match newest {
+            Some(holder) if state.clients[holder].lease.is_some() => {
+                state.servers.iter().all(|server| self.would_restore(state, server, holder))
+            }
+            _ => true,
+        }
+    }
+
+    fn ended_grants_stay_ended(&self, state: &State) -> bool {
+        if self.focus != Focus::Restores {
+            return true;
+        }
+        for server in &state.servers {
+            for client in 0..CLIENTS {
+                let has_ended = state.clients[client].proposal.is_some_and(|grant| grant.token <= server.blocked);
+                if has_ended && self.would_restore(state, server, client) {
+                    return false;
+                }
+            }
+        }
+        true
+    }
+
     /// Counts a server's acceptance at its client, which may complete a quorum.
     fn count(&self, state: &mut State, client: usize, action: Action, is_old: bool) {
         let sender = &mut state.clients[client];
@@ -156,7 +193,7 @@ impl Redlock {
         // The lease starts before the first request, and an extension is too late once the lease has expired.
         let remaining = self.lease_of(client).saturating_sub(round.age);
         let is_in_time = remaining > 0 && (sender.lease.is_some() || matches!(action, Action::Acquire(_)));
-        sender.lease = is_in_time.then_some((grant, remaining));
+        sender.lease = if is_in_time { Some(Lease { grant, remaining }) } else { None };
         sender.was_granted = true;
         let above = sender.round.take().unwrap().above;
         for server in &mut state.servers {
@@ -180,7 +217,13 @@ impl Model for Redlock {
     fn init_states(&self) -> Vec<State> {
         let server = Server { age: if self.are_new { 0 } else { LEASE }, data_age: LEASE, ..Server::default() };
         let servers = vec![server; self.servers];
-        vec![State { now: 4, servers, clients: Default::default(), granted: Vec::new(), has_token_regression: false }]
+        vec![State {
+            now: FIRST_TICK,
+            servers,
+            clients: Default::default(),
+            granted: Vec::new(),
+            has_token_regression: false,
+        }]
     }
 
     fn actions(&self, state: &State, steps: &mut Vec<Step>) {
@@ -188,7 +231,7 @@ impl Model for Redlock {
         // One restart alone does no harm, and after a few leases no server stores a token.
         let is_done = match self.focus {
             Focus::Holders => finished > 0,
-            Focus::Tokens => finished == CLIENTS || state.now == 7,
+            Focus::Tokens => finished == CLIENTS || state.now == LAST_TICK,
             Focus::Restores => finished == CLIENTS,
         };
         if is_done {
@@ -196,7 +239,7 @@ impl Model for Redlock {
         }
         steps.push(Step::Tick);
         for (number, client) in state.clients.iter().enumerate() {
-            let is_busy = client.round.is_some() || client.lease.is_some();
+            let is_busy = client.is_busy();
             if client.proposal.is_none() {
                 let tokens = self.tokens(number, state.now).into_iter();
                 steps.extend(tokens.map(|token| Step::Acquire { client: number, token }));
@@ -224,7 +267,8 @@ impl Model for Redlock {
                     steps.push(Step::End { server: number, client });
                 }
             }
-            if recently_restarted + usize::from(server.data_age == LEASE) < majority(self.servers) {
+            let restarted_with_this = if server.data_age < LEASE { recently_restarted } else { recently_restarted + 1 };
+            if restarted_with_this < majority(self.servers) {
                 steps.push(Step::Restart { server: number });
             }
         }
@@ -234,35 +278,45 @@ impl Model for Redlock {
         let mut state = last.clone();
         match step {
             Step::Tick => {
-                state.now += u8::from(self.focus == Focus::Tokens);
-                state.pass();
+                if self.focus == Focus::Tokens {
+                    state.now += 1;
+                }
+                state.tick();
             }
             Step::Acquire { client, token } => {
                 let grant = Grant { owner: format!("{client:032x}").parse::<OwnerId>().unwrap(), token };
                 let above = state.granted.last().copied().unwrap_or(0);
                 let round = Some(Round { grant, age: 0, votes: Votes::default(), above });
                 state.clients[client] = Client { proposal: Some(grant), round, ..Client::default() };
-                state.servers.iter_mut().for_each(|server| server.in_flight[client] = Some(Action::Acquire(grant)));
+                for server in &mut state.servers {
+                    server.in_flight[client] = Some(Action::Acquire(grant));
+                }
             }
             Step::Extend { client } => {
-                let (grant, _) = state.clients[client].lease?;
+                let grant = state.clients[client].lease?.grant;
                 state.clients[client].round = Some(Round { grant, age: 0, votes: Votes::default(), above: 0 });
                 // The other servers reject it. A later `Extend` step covers a server that is restored in time.
                 let storing = state.servers.iter_mut().filter(|server| server.record.state.held == Some(grant));
-                storing.for_each(|server| server.in_flight[client] = Some(Action::Extend(grant)));
+                for server in storing {
+                    server.in_flight[client] = Some(Action::Extend(grant));
+                }
             }
-            Step::Leave { client } => (state.clients[client].round, state.clients[client].lease) = (None, None),
+            Step::Leave { client } => {
+                state.clients[client].round = None;
+                state.clients[client].lease = None;
+            }
             Step::Arrive { server, client } => {
                 let server = &mut state.servers[server];
                 let action = server.in_flight[client].take()?;
-                let age = server.age + u8::from(self.has(Flaw::UptimeRoundedUp));
+                let age = if self.has(Flaw::UptimeRoundedUp) { server.age + 1 } else { server.age };
                 let counts_anyway = matches!(action, Action::Extend(_)) && self.has(Flaw::RestartedVotesExtend);
-                if self.decide(server, action, last.now, client) {
+                let is_accepted = self.decide(server, action, last.now, client);
+                if is_accepted {
                     self.count(&mut state, client, action, age >= LEASE || counts_anyway);
                 }
             }
             Step::Restore { server, client } => {
-                let (grant, _) = last.clients[client].lease?;
+                let grant = last.clients[client].lease?.grant;
                 self.decide(&mut state.servers[server], Action::Restore(grant), last.now, client);
             }
             Step::End { server, client } => {
@@ -272,8 +326,10 @@ impl Model for Redlock {
         }
         for (number, client) in state.clients.iter().enumerate() {
             // The requests of a client that neither awaits votes nor holds the lock no longer matter.
-            for server in state.servers.iter_mut().filter(|_| client.lease.is_none()) {
-                server.in_flight[number].take_if(|_| client.round.is_none());
+            if !client.is_busy() {
+                for server in &mut state.servers {
+                    server.in_flight[number] = None;
+                }
             }
         }
         state.servers.sort_unstable();
@@ -286,24 +342,8 @@ impl Model for Redlock {
                 state.clients.iter().filter(|client| client.lease.is_some()).count() < 2
             }),
             Property::always("tokens increase strictly", |_, state: &State| !state.has_token_regression),
-            // Liveness: a holder retries its restore, so a server that accepts it whenever it is free is repaired.
-            Property::always("every server accepts the holder's restore", |model: &Self, state: &State| {
-                let granted = (0..CLIENTS).filter(|client| state.clients[*client].was_granted);
-                let newest = granted.max_by_key(|client| state.clients[*client].proposal.map(|grant| grant.token));
-                let is_accepted =
-                    |holder| state.servers.iter().all(|server| model.would_restore(state, server, holder));
-                model.focus != Focus::Restores
-                    || model.legacy.is_some()
-                    || newest.filter(|client| state.clients[*client].lease.is_some()).is_none_or(is_accepted)
-            }),
-            Property::always("an ended grant is not restored", |model: &Self, state: &State| {
-                let revives = |server: &Server, client: usize| {
-                    state.clients[client].proposal.is_some_and(|grant| grant.token <= server.blocked)
-                        && model.would_restore(state, server, client)
-                };
-                model.focus != Focus::Restores
-                    || !state.servers.iter().any(|server| (0..CLIENTS).any(|client| revives(server, client)))
-            }),
+            Property::always("every server accepts the holder's restore", Self::holder_can_restore),
+            Property::always("an ended grant is not restored", Self::ended_grants_stay_ended),
         ]
     }
 }

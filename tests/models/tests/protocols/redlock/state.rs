@@ -39,8 +39,14 @@ pub(crate) struct Client {
     pub(crate) proposal: Option<Grant>,
     pub(crate) was_granted: bool,
     pub(crate) round: Option<Round>,
-    /// Its grant, and the remaining TTL by its own clock.
-    pub(crate) lease: Option<(Grant, u8)>,
+    pub(crate) lease: Option<Lease>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Lease {
+    pub(crate) grant: Grant,
+    /// The remaining TTL, by the client's own clock.
+    pub(crate) remaining: u8,
 }
 
 /// A request that is collecting votes.
@@ -54,24 +60,37 @@ pub(crate) struct Round {
 }
 
 impl Client {
+    /// Returns whether the client awaits votes or holds the lock.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.round.is_some() || self.lease.is_some()
+    }
+
     /// Returns the request that a client sends once it has given up or released the lock.
     pub(crate) fn cleanup(&self) -> Option<Action> {
-        let action = if self.was_granted { Action::End } else { Action::Withdraw };
-        self.proposal.filter(|_| self.round.is_none() && self.lease.is_none()).map(action)
+        if self.is_busy() {
+            return None;
+        }
+        let grant = self.proposal?;
+        Some(if self.was_granted { Action::End(grant) } else { Action::Withdraw(grant) })
     }
 }
 
 impl State {
-    pub(crate) fn pass(&mut self) {
+    /// Ages the servers, leases and requests by one tick.
+    pub(crate) fn tick(&mut self) {
         for server in &mut self.servers {
-            (server.age, server.data_age) = (LEASE.min(server.age + 1), LEASE.min(server.data_age + 1));
+            server.age = LEASE.min(server.age + 1);
+            server.data_age = LEASE.min(server.data_age + 1);
             server.remaining = server.remaining.saturating_sub(1);
-            server.record.state.held.take_if(|_| server.remaining == 0);
+            if server.remaining == 0 {
+                server.record.state.held = None;
+            }
         }
         for client in &mut self.clients {
-            client.lease = client
-                .lease
-                .and_then(|(grant, remaining)| Some((grant, remaining - 1)).filter(|(_, remaining)| *remaining > 0));
+            if let Some(lease) = &mut client.lease {
+                lease.remaining -= 1;
+            }
+            client.lease.take_if(|lease| lease.remaining == 0);
             if let Some(round) = &mut client.round {
                 round.age += 1;
             }

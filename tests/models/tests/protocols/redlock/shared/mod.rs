@@ -4,6 +4,7 @@
 //! allows some of them.
 mod protocol;
 mod server;
+mod state;
 
 use stateright::{Checker, HasDiscoveries, Model};
 

@@ -1,24 +1,21 @@
 //! The steps of the clients, and the properties that concern more than one server.
-use lock_redlock::majority::{Votes, majority};
 use lock_redlock::rules::{Action, Decision, Grant};
 use stateright::{Model, Property};
 
-use super::server::{CLIENTS, Flaw, Server, duration, owner};
-use crate::redlock::protocol::TICK;
+use super::server::{CLIENTS, Flaw, Request, Server, duration, owner};
+use super::state::{Client, Round, SERVERS, State};
 use crate::redlock::state::LEASE;
 
-const SERVERS: usize = 3;
-
-/// Above every token of the same tick.
+/// The offset of a restore's stamp from the current time. It is above that of every token of the same tick.
 const STAMP: u64 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Reader,
-    /// Its TTL is one tick.
+    /// A reader whose TTL is one tick.
     ShortReader,
     Writer,
-    /// It follows the rules of 064b90e.
+    /// A writer that follows the rules of release 064b90e.
     OldWriter,
 }
 
@@ -31,7 +28,7 @@ pub(super) enum Event {
     Restore,
     /// A client releases the lock, or abandons its acquire.
     Leave,
-    /// The same, for the first client only.
+    /// Like `Leave`, for the first client only.
     FirstLeaves,
     ForceRelease,
     /// A writer sets its intent.
@@ -44,34 +41,6 @@ pub(super) struct Scenario {
     pub(super) ticks: u8,
     pub(super) events: &'static [Event],
     pub(super) flaw: Option<Flaw>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct State {
-    now: u8,
-    /// Sorted: it does not matter which server is which.
-    servers: [Server; SERVERS],
-    clients: [Client; CLIENTS],
-    has_restarted: bool,
-    is_forced: bool,
-    pub(super) violation: Option<&'static str>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-struct Client {
-    proposal: Option<Grant>,
-    /// The votes of its current request, and the tick at which the lease from it would expire.
-    round: Option<(Votes, u8)>,
-    /// The tick at which its lease expires. It is 0 until it is granted.
-    until: u8,
-    has_left: bool,
-    /// The highest conflicting token that was granted before its request.
-    above: u64,
-    /// For a writer, how many servers have its intent.
-    intents: usize,
-    /// For a reader, whether a writer was waiting when it sent its request.
-    is_behind: bool,
-    newest_stamp: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,26 +82,6 @@ pub(super) enum Step {
     },
 }
 
-impl Client {
-    fn holds(&self, now: u8) -> bool {
-        self.until > now && !self.has_left
-    }
-
-    fn is_waiting(&self) -> bool {
-        self.intents >= majority(SERVERS) && self.until == 0 && !self.has_left
-    }
-}
-
-impl State {
-    fn time(&self) -> u64 {
-        u64::from(self.now + 1) * TICK
-    }
-
-    fn check(&mut self, holds: bool, violation: &'static str) {
-        self.violation = self.violation.or((!holds).then_some(violation));
-    }
-}
-
 impl Scenario {
     fn allows(&self, event: Event) -> bool {
         self.events.contains(&event)
@@ -151,10 +100,18 @@ impl Scenario {
         (0..self.roles.len()).filter(conflicts)
     }
 
-    fn decide(&self, server: &mut Server, client: usize, request: (Action, u64), time: u64) -> bool {
+    /// Returns the offsets from the current time that a client's token can have. Readers have odd offsets and writers
+    /// even ones, so a writer's token is below, between or above those of the readers.
+    fn token_offsets(&self, client: usize) -> Vec<u64> {
+        let base = 2 * client as u64;
+        if self.is_reader(client) { vec![base + 1] } else { (0..=base).step_by(2).collect() }
+    }
+
+    /// Applies a client's request at `server`, and returns whether the server accepts it.
+    fn decide(&self, server: &mut Server, client: usize, request: Request, time: u64) -> bool {
         let decision = match self.roles[client] {
-            Role::Writer => server.decide_for_writer(request.0, time, self.flaw),
-            Role::OldWriter => server.decide_for_old_writer(request.0, time, self.flaw),
+            Role::Writer => server.decide_for_writer(request.action, time, self.flaw),
+            Role::OldWriter => server.decide_for_old_writer(request.action, time, self.flaw),
             _ => server.decide_for_reader(request, self.ttl(client), time, self.flaw),
         };
         decision == Decision::Yes
@@ -164,15 +121,15 @@ impl Scenario {
         let time = state.time();
         let server = &mut state.servers[server];
         let before = server.clone();
-        let (action, stamp) = server.in_flight[client].take()?;
-        let is_accepted = self.decide(server, client, (action, stamp), time);
+        let request = server.in_flight[client].take()?;
+        let is_accepted = self.decide(server, client, request, time);
         if is_accepted {
             server.granted_ttl[client] = self.ttl(client);
         }
         state.check(!(is_accepted && before.has_ended[client]), "an ended grant returns");
         let has_only_readers = self.conflicting(client).next().is_none() && !state.is_forced;
         let is_unused = state.now == 0 && before.has_ended == [false; CLIENTS];
-        match action {
+        match request.action {
             Action::Acquire(_) => {
                 state.check(is_accepted || !has_only_readers || !is_unused, "a reader blocks another")
             }
@@ -191,12 +148,13 @@ impl Scenario {
     fn count(&self, state: &mut State, number: usize, is_old: bool) {
         let now = state.now;
         let client = &mut state.clients[number];
-        let Some((votes, until)) = &mut client.round else { return };
+        let Some(Round { votes, until }) = &mut client.round else { return };
         votes.add(is_old);
         if !votes.is_quorum(SERVERS) {
             return;
         }
-        (client.until, client.round) = (*until, None);
+        client.until = *until;
+        client.round = None;
         let client = *client;
         let is_alone = self.conflicting(number).all(|other| !state.clients[other].holds(now));
         state.check(is_alone || state.is_forced, "a writer has a concurrent holder");
@@ -211,12 +169,13 @@ impl Scenario {
             return;
         }
         for client in (0..self.roles.len()).filter(|client| self.is_reader(*client)) {
-            let Some(grant) = state.clients[client].proposal.filter(|_| state.clients[client].holds(state.now)) else {
+            if !state.clients[client].holds(state.now) {
                 continue;
-            };
+            }
+            let Some(grant) = state.clients[client].proposal else { continue };
             let accepts = |server: &Server| {
                 let has_writer = server.shared.record.state.held.is_some() && !server.shared.is_shared();
-                let restore = (Action::Restore(grant), state.time() + STAMP + 1);
+                let restore = Request { action: Action::Restore(grant), stamp: state.time() + STAMP + 1 };
                 has_writer || self.decide(&mut server.clone(), client, restore, state.time())
             };
             let is_accepted = state.servers.iter().all(accepts);
@@ -230,18 +189,18 @@ impl Model for Scenario {
     type Action = Step;
 
     fn init_states(&self) -> Vec<State> {
-        vec![State { servers: [(); SERVERS].map(|()| Server { age: LEASE, ..Server::default() }), ..State::default() }]
+        let servers = std::array::from_fn(|_| Server { age: LEASE, ..Server::default() });
+        vec![State { servers, ..State::default() }]
     }
 
     fn actions(&self, state: &State, steps: &mut Vec<Step>) {
-        steps.extend((state.now < self.ticks).then_some(Step::Tick));
+        if state.now < self.ticks {
+            steps.push(Step::Tick);
+        }
         for (client, own) in state.clients.iter().enumerate().take(self.roles.len()) {
             let holds = own.holds(state.now);
             if own.proposal.is_none() {
-                // A writer's token is below, between or above those of the readers.
-                let last = 2 * client as u64;
-                let offsets = if self.is_reader(client) { last + 1..=last + 1 } else { 0..=last };
-                steps.extend(offsets.step_by(2).map(|offset| Step::Acquire { client, offset }));
+                steps.extend(self.token_offsets(client).into_iter().map(|offset| Step::Acquire { client, offset }));
             }
             if self.allows(Event::Extend) && holds && own.round.is_none() && self.is_reader(client) {
                 steps.push(Step::Extend { client });
@@ -252,7 +211,9 @@ impl Model for Scenario {
             }
             let may_wait = self.allows(Event::Wait) && self.roles[client] == Role::Writer && !own.has_left;
             for (server, server_state) in state.servers.iter().enumerate() {
-                steps.extend(server_state.in_flight[client].map(|_| Step::Arrive { server, client }));
+                if server_state.in_flight[client].is_some() {
+                    steps.push(Step::Arrive { server, client });
+                }
                 if self.allows(Event::Restore)
                     && holds
                     && server_state.granted_ttl[client] == 0
@@ -260,14 +221,18 @@ impl Model for Scenario {
                 {
                     steps.push(Step::Restore { server, client });
                 }
-                steps.extend((own.has_left && !server_state.has_ended[client]).then_some(Step::End { server, client }));
-                steps.extend(
-                    (may_wait && server_state.shared.intent.is_none()).then_some(Step::SetIntent { server, client }),
-                );
+                if own.has_left && !server_state.has_ended[client] {
+                    steps.push(Step::End { server, client });
+                }
+                if may_wait && server_state.shared.intent.is_none() {
+                    steps.push(Step::SetIntent { server, client });
+                }
             }
         }
         for server in 0..SERVERS {
-            steps.extend((self.allows(Event::Restart) && !state.has_restarted).then_some(Step::Restart { server }));
+            if self.allows(Event::Restart) && !state.has_restarted {
+                steps.push(Step::Restart { server });
+            }
             if self.allows(Event::ForceRelease) && !state.is_forced && state.servers[server].shared.is_shared() {
                 steps.push(Step::ForceRelease { server });
             }
@@ -276,14 +241,14 @@ impl Model for Scenario {
 
     fn next_state(&self, last: &State, step: Step) -> Option<State> {
         let mut state = last.clone();
-        let (now, time) = (last.now, last.time());
+        let time = last.time();
         match step {
             Step::Tick => {
                 state.now += 1;
-                state.servers.iter_mut().for_each(Server::pass);
+                state.servers.iter_mut().for_each(Server::tick);
                 for client in &mut state.clients {
                     // A response is too late once the lease from it, or the one that it extends, has expired.
-                    client.round.take_if(|(_, until)| *until == now + 1 || client.until == now + 1);
+                    client.round.take_if(|round| round.until == state.now || client.until == state.now);
                 }
             }
             Step::Acquire { client, offset } => {
@@ -292,30 +257,30 @@ impl Model for Scenario {
                 let own = &mut state.clients[client];
                 own.above = granted.map(|other| other.proposal.unwrap().token).max().unwrap_or(0);
                 own.is_behind = self.is_reader(client) && last.clients.iter().any(Client::is_waiting);
-                (own.proposal, own.round) = (Some(grant), Some((Votes::default(), now + self.ttl(client))));
-                state
-                    .servers
-                    .iter_mut()
-                    .for_each(|server| server.in_flight[client] = Some((Action::Acquire(grant), 0)));
+                own.proposal = Some(grant);
+                state.start_round(client, Action::Acquire(grant), self.ttl(client));
             }
             Step::Extend { client } => {
                 let extend = Action::Extend(last.clients[client].proposal?);
-                state.clients[client].round = Some((Votes::default(), now + self.ttl(client)));
-                state.servers.iter_mut().for_each(|server| server.in_flight[client] = Some((extend, 0)));
+                state.start_round(client, extend, self.ttl(client));
             }
-            Step::Leave { client } => (state.clients[client].round, state.clients[client].has_left) = (None, true),
+            Step::Leave { client } => {
+                state.clients[client].round = None;
+                state.clients[client].has_left = true;
+            }
             Step::Restore { server, client } => {
                 state.clients[client].newest_stamp = time + STAMP;
                 let restore = Action::Restore(last.clients[client].proposal?);
-                state.servers[server].in_flight[client] = Some((restore, time + STAMP));
+                state.servers[server].in_flight[client] = Some(Request { action: restore, stamp: time + STAMP });
             }
             Step::Arrive { server, client } => self.arrive(&mut state, server, client)?,
             Step::End { server, client } => {
                 let own = last.clients[client];
-                let action = if own.until > 0 { Action::End } else { Action::Withdraw };
+                let grant = own.proposal?;
+                let action = if own.until > 0 { Action::End(grant) } else { Action::Withdraw(grant) };
                 let server = &mut state.servers[server];
-                self.decide(server, client, (action(own.proposal?), own.newest_stamp), time);
-                (server.granted_ttl[client], server.has_ended[client]) = (0, true);
+                self.decide(server, client, Request { action, stamp: own.newest_stamp }, time);
+                server.end_grant(client);
                 if self.flaw != Some(Flaw::IntentIsLeftBehind) {
                     server.shared.set_intent(owner(client), None);
                 }
@@ -330,11 +295,16 @@ impl Model for Scenario {
                 let server = &mut state.servers[server];
                 server.decide_for_writer(Action::TakeAway(None), time, None);
                 for client in 0..CLIENTS {
-                    server.has_ended[client] |= std::mem::take(&mut server.granted_ttl[client]) > 0;
+                    if server.granted_ttl[client] > 0 {
+                        server.end_grant(client);
+                    }
                 }
                 state.is_forced = true;
             }
-            Step::Restart { server } => (state.servers[server], state.has_restarted) = (Server::default(), true),
+            Step::Restart { server } => {
+                state.servers[server] = Server::default();
+                state.has_restarted = true;
+            }
         }
         state.violation = state.violation.or_else(|| state.servers.iter().find_map(Server::check_ttls));
         self.check_restores(&mut state);

@@ -37,12 +37,19 @@ pub(super) struct Server {
     pub(super) shared: SharedRecord,
     /// The uptime, capped at one lease.
     pub(super) age: u8,
-    /// The request of each client that has not arrived yet, with its stamp.
-    pub(super) in_flight: [Option<(Action, u64)>; CLIENTS],
+    /// The request of each client that has not arrived yet.
+    pub(super) in_flight: [Option<Request>; CLIENTS],
     /// The remainder of the TTL that it has granted to each client.
     pub(super) granted_ttl: [u8; CLIENTS],
     /// Whether each client's grant has been ended here.
     pub(super) has_ended: [bool; CLIENTS],
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(super) struct Request {
+    pub(super) action: Action,
+    /// Orders a reader's restores and its release. It is 0 in other requests.
+    pub(super) stamp: u64,
 }
 
 pub(super) fn owner(client: usize) -> OwnerId {
@@ -54,7 +61,12 @@ pub(super) fn duration(ticks: u8) -> Duration {
 }
 
 impl Server {
-    pub(super) fn pass(&mut self) {
+    pub(super) fn end_grant(&mut self, client: usize) {
+        self.granted_ttl[client] = 0;
+        self.has_ended[client] = true;
+    }
+
+    pub(super) fn tick(&mut self) {
         self.age = LEASE.min(self.age + 1);
         self.shared.pass(duration(1));
         self.granted_ttl = self.granted_ttl.map(|left| left.saturating_sub(1));
@@ -100,20 +112,22 @@ impl Server {
             record.ended = record.state.fence;
         }
         if decision == Decision::Yes {
-            self.shared.left = record.state.held.map_or(Duration::ZERO, |_| duration(LEASE));
+            self.shared.left = if record.state.held.is_some() { duration(LEASE) } else { Duration::ZERO };
         }
         decision
     }
 
     pub(super) fn decide_for_reader(
         &mut self,
-        (action, mut stamp): (Action, u64),
+        Request { action, mut stamp }: Request,
         ttl: u8,
         now: u64,
         flaw: Option<Flaw>,
     ) -> Decision {
         let shared = &mut self.shared;
         let before = shared.clone();
+
+        // Some flaws change what the rules see.
         match (flaw, action) {
             (Some(Flaw::ReadersMustExceedTheFence), _) => shared.floor = shared.record.state.fence,
             // These two would also accept a late request, which must not hide their effect on the tokens.
@@ -133,6 +147,8 @@ impl Server {
             _ => {}
         }
         let decision = shared.decide_for_reader(action, stamp, duration(ttl), now);
+
+        // Others change what the rules have stored.
         let is_end = matches!(action, Action::End(_) | Action::Withdraw(_));
         let is_accepted = decision == Decision::Yes;
         match flaw {
@@ -140,11 +156,14 @@ impl Server {
             Some(Flaw::ReleaseIgnoresTheLockKey) if is_end && !before.is_shared() => shared.record.state.held = None,
             Some(Flaw::ShortTtlShortensTheGroup) if is_accepted => shared.left = duration(ttl),
             Some(Flaw::ExtensionRenewsOtherReaders) if matches!(action, Action::Extend(_)) => {
-                shared.readers.values_mut().for_each(|(_, left)| *left = shared.left);
+                for (_, left) in shared.readers.values_mut() {
+                    *left = shared.left;
+                }
             }
             Some(Flaw::StaleReadersAreReused) if !before.is_shared() => shared.readers.extend(before.readers),
             Some(Flaw::LateAcquireIsAccepted) if is_end => {
-                (shared.floor, shared.record.state.fence) = (before.floor, before.record.state.fence);
+                shared.floor = before.floor;
+                shared.record.state.fence = before.record.state.fence;
             }
             Some(Flaw::FloorStartsAtZero) => {
                 shared.record.state.fence = shared.record.state.fence.max(before.record.state.fence);
