@@ -46,7 +46,8 @@ async fn start() -> Result<Service, ServerError> {
     let deployment = Deployment::start_with(Kind::Kubernetes, Options::default()).await?;
     deployment.kubernetes().create_namespace("shop", common::RBAC);
     let address = deployment.addresses()[0];
-    let [evicted, restarted] = [(); 2].map(|()| deployment.clone());
+    let evicted = deployment.clone();
+    let restarted = deployment.clone();
     let url = move |address| format!("kube:{}", common::kubeconfig(deployment.kubernetes(), address).display());
     Ok(SUBJECT
         .service_at(url(address), move |route| url(route(address)))
@@ -57,5 +58,6 @@ async fn start() -> Result<Service, ServerError> {
 async fn evict(deployment: Deployment, name: LockName) {
     let lease = names::lease_name(&lock_record::Kind::Lock.key(&name));
     let path = format!("/apis/coordination.k8s.io/v1/namespaces/shop/leases/{lease}");
-    assert_eq!(deployment.kubernetes().request("DELETE", &path, "").await.0, 200);
+    let (status, _) = deployment.kubernetes().request("DELETE", &path, "").await;
+    assert_eq!(status, 200);
 }

@@ -31,7 +31,10 @@ async fn one_replica_leads_and_the_next_takes_over() {
         let mut command = Command::new(env!("CARGO_BIN_EXE_example-operator"));
         command.env_clear().env("KUBECONFIG", &kubeconfig).stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap()
     };
-    let has = async |path: &str, text: &str| cluster.request("GET", path, "").await.1.contains(text);
+    let has = async |path: &str, text: &str| {
+        let (_, body) = cluster.request("GET", path, "").await;
+        body.contains(text)
+    };
     let map = "/api/v1/namespaces/shop/configmaps/example-operator";
     let mut first = start();
     let first_term = term(&mut first).await;

@@ -28,25 +28,33 @@ async fn main() -> anyhow::Result<()> {
     // Parsed before logging starts, because sqlx logs the value of an unknown URL parameter, which may be a password.
     let options = config.database.parse().context("invalid database URL")?;
     tracing_subscriber::fmt().init();
+
     // The recorder comes first, because a client registers its metrics when it connects.
     PrometheusBuilder::new().with_http_listener(config.metrics).install().context("cannot serve the metrics")?;
     let locks = config.locks.connect().await?;
     let pool = PgPoolOptions::new().acquire_timeout(Duration::from_secs(5));
     let database = pool.connect_with(options).await.context("cannot connect to the database")?;
+
     // Concurrent `CREATE TABLE IF NOT EXISTS` statements can fail.
     let schema = locks.lock("schema").wait(Duration::from_secs(60));
     schema.run(|_lease| sqlx::raw_sql(include_str!("schema.sql")).execute(&database)).await??;
 
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
     let listener = TcpListener::bind(config.listen).await.context(config.listen)?;
     let (stop_server, stopped) = tokio::sync::oneshot::channel::<()>();
     let server = axum::serve(listener, orders::router(locks.clone(), database.clone()));
+    let server = server.with_graceful_shutdown(async {
+        // This completes when `stop_server` is dropped.
+        let _ = stopped.await;
+    });
     let election = locks.election("dashboard");
     let report = locks.lock("report").every(Duration::from_secs(config.report_seconds));
+
     // To spawn these instead, write `async move` and give each closure its own clone of the pool.
     let work = async {
         tokio::try_join!(
-            async { Ok(server.with_graceful_shutdown(async { _ = stopped.await }).await) },
+            async { Ok(server.await) },
             election.campaign_with(async |lease| background::lead(&database, &lease).await),
             report.run_until_stopped(async |_lease| background::write_report(&database).await),
         )
@@ -62,6 +70,7 @@ async fn main() -> anyhow::Result<()> {
         result = work => result.map(drop).map_err(|error: fencelock::Error| error.into()),
         () = shutdown => Err(anyhow!("the open requests or the report did not finish within 10 s")),
     };
+
     for name in locks.close(Duration::from_secs(5)).await {
         tracing::warn!("{name} stays held until it expires");
     }
@@ -72,7 +81,9 @@ fn read_config(path: &str) -> anyhow::Result<Config> {
     let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
     // The whole error would quote the file, with its passwords.
     toml::from_str(&text).map_err(|error| {
-        let line = text[..error.span().map_or(0, |span| span.start)].split('\n').count();
-        anyhow!("{path}:{line}: {}", error.message().split('"').next().unwrap_or_default())
+        let offset = error.span().map_or(0, |span| span.start);
+        let line = text[..offset].split('\n').count();
+        let message_before_value = error.message().split('"').next().unwrap_or_default();
+        anyhow!("{path}:{line}: {message_before_value}")
     })
 }

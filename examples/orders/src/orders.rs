@@ -13,13 +13,19 @@ use sqlx::PgPool;
 /// Without the timeout, an instance that is paused inside a transaction would block the next holder until it resumes.
 pub const BEGIN: &str = "BEGIN; SET LOCAL idle_in_transaction_session_timeout = '5s'";
 
+#[derive(Clone)]
+struct AppState {
+    locks: LockClient,
+    database: PgPool,
+}
+
 pub fn router(locks: LockClient, database: PgPool) -> Router {
-    Router::new().route("/orders/{id}/items/{item}", post(add_item)).with_state((locks, database))
+    Router::new().route("/orders/{id}/items/{item}", post(add_item)).with_state(AppState { locks, database })
 }
 
 /// Adds an item to an order, and returns the order's new total.
 async fn add_item(
-    State((locks, database)): State<(LockClient, PgPool)>,
+    State(AppState { locks, database }): State<AppState>,
     Path((id, item)): Path<(i64, i32)>,
 ) -> Result<String, Error> {
     // Dropping the guard releases the lock. `finish` or `run` could report a loss after the commit, although the fence
@@ -85,7 +91,7 @@ mod tests {
         let locks = LockClient::builder(service.clone()).clock(service.clock().clone()).wait(Duration::from_secs(2));
         let locks = locks.on_runtime(tokio::runtime::Handle::current()).build();
         // Neither request gets far enough to connect.
-        let state = State((locks, PgPool::connect_lazy("postgres://localhost:1").unwrap()));
+        let state = State(AppState { locks, database: PgPool::connect_lazy("postgres://localhost:1").unwrap() });
         let status = async |id| add_item(state.clone(), Path((id, 1))).await.into_response().status();
 
         let _other = service.hold_elsewhere("orders/1").await;

@@ -8,6 +8,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
+pub struct Response {
+    pub status: u16,
+    pub body: String,
+}
+
 pub struct Instance {
     pub server: Server,
     metrics: SocketAddr,
@@ -37,14 +42,14 @@ impl Instance {
         Self { server, metrics: metrics.get().unwrap() }
     }
 
-    /// Returns the status and the body.
-    pub async fn add(&self, order: i64, item: i32) -> (u16, String) {
+    /// Adds an item to an order.
+    pub async fn add(&self, order: i64, item: i32) -> Response {
         request(self.server.address(), &format!("POST /orders/{order}/items/{item}")).await
     }
 
     /// Returns the sum of the series whose names and labels start with `prefix`.
     pub async fn metric(&self, prefix: &str) -> f64 {
-        let (_, text) = request(self.metrics, "GET /metrics").await;
+        let text = request(self.metrics, "GET /metrics").await.body;
         let series = text.lines().filter(|line| line.starts_with(prefix));
         series.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()).sum()
     }
@@ -77,11 +82,11 @@ pub fn until(condition: impl AsyncFn() -> bool) -> impl Future<Output = ()> {
     })
 }
 
-async fn request(address: SocketAddr, request: &str) -> (u16, String) {
+async fn request(address: SocketAddr, request: &str) -> Response {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(format!("{request} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
-    (head.split(' ').nth(1).unwrap().parse().unwrap(), body.trim().to_owned())
+    Response { status: head.split(' ').nth(1).unwrap().parse().unwrap(), body: body.trim().to_owned() }
 }

@@ -13,7 +13,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
-use crate::instance::{Instance, until};
+use crate::instance::{Instance, Response, until};
 
 /// The orders that both instances change concurrently.
 const BUSY: [i64; 3] = [1, 2, 3];
@@ -72,7 +72,7 @@ async fn check_service(locks: &str) {
     // The first and the last period may be partial.
     let reports = number(&database, "SELECT count(*) FROM reports").await;
     assert!(reports <= started.elapsed().as_secs().cast_signed() + 2, "{reports} reports in {:?}", started.elapsed());
-    assert_eq!(a.add(1, 99).await.0, 404);
+    assert_eq!(a.add(1, 99).await.status, 404);
 
     a_database_failure_before_the_commit_is_an_outage(&database, &a).await;
 
@@ -89,10 +89,14 @@ async fn a_pause_loses_no_update_and_rejects_only_stale_requests(database: &PgPo
     let is_pausing = Cell::new(false);
     let add = async |instance: &Instance, order| {
         let began_before_resume = !has_resumed.get();
-        let (status, body) = instance.add(order, ITEM).await;
+        let Response { status, body } = instance.add(order, ITEM).await;
         let was_paused = std::ptr::eq(instance, a) && began_before_resume && is_pausing.get();
         match status {
-            200 => assert!(totals.borrow_mut().insert((order, body.parse::<i64>().unwrap())), "lost update: {body}"),
+            200 => {
+                let total: i64 = body.parse().unwrap();
+                let is_new_total = totals.borrow_mut().insert((order, total));
+                assert!(is_new_total, "lost update: {body}");
+            }
             409 | 503 if was_paused => {}
             // PostgreSQL has ended the transaction in which the instance was paused.
             500 if was_paused => unknown_outcomes.set(unknown_outcomes.get() + 1),
@@ -103,7 +107,9 @@ async fn a_pause_loses_no_update_and_rejects_only_stale_requests(database: &PgPo
     let client = async |instance, order| {
         let mut requests_after_resume = 0;
         while requests_after_resume < 5 {
-            requests_after_resume += u32::from(has_resumed.get());
+            if has_resumed.get() {
+                requests_after_resume += 1;
+            }
             add(instance, order).await;
             sleep(Duration::from_millis(100)).await;
         }
@@ -124,7 +130,8 @@ async fn a_pause_loses_no_update_and_rejects_only_stale_requests(database: &PgPo
             a.server.continue_().unwrap();
             has_resumed.set(true);
         };
-        assert_eq!(tokio::join!(add(a, PAUSED), overtake).0, 409);
+        let (status, ()) = tokio::join!(add(a, PAUSED), overtake);
+        assert_eq!(status, 409);
     };
     tokio::join!(clients, pause);
 
@@ -145,7 +152,8 @@ async fn a_shutdown_finishes_the_open_request(database: &PgPool, instance: &Inst
         until(async || TcpStream::connect(instance.server.address()).await.is_err()).await;
         barrier.commit().await.unwrap();
     };
-    assert_eq!(tokio::join!(instance.add(1, ITEM), shut_down).0.0, 200);
+    let (response, ()) = tokio::join!(instance.add(1, ITEM), shut_down);
+    assert_eq!(response.status, 200);
     let output = instance.output_at_exit().await;
     assert!(!output.contains("Error:") && !output.contains("panicked"), "{output}");
 }
@@ -154,7 +162,7 @@ async fn a_shutdown_does_not_wait_for_a_stalled_client_without_limit(instance: &
     let mut stalled = TcpStream::connect(instance.server.address()).await.unwrap();
     stalled.write_all(b"POST /orders/1/items/1 HTTP/1.1\r\n").await.unwrap();
     // The server accepts connections in order.
-    assert_eq!(instance.add(1, ITEM).await.0, 200);
+    assert_eq!(instance.add(1, ITEM).await.status, 200);
     instance.terminate();
     until(async || instance.metric("lock_leading").await == 0.0).await;
     let output = instance.output_at_exit().await;
@@ -168,7 +176,8 @@ async fn a_database_failure_before_the_commit_is_an_outage(database: &PgPool, in
         let terminate = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'relation'";
         assert_eq!(number(database, terminate).await, 1);
     };
-    assert_eq!(tokio::join!(instance.add(1, ITEM), disconnect).0.0, 503);
+    let (response, ()) = tokio::join!(instance.add(1, ITEM), disconnect);
+    assert_eq!(response.status, 503);
     barrier.commit().await.unwrap();
 }
 
