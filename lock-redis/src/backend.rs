@@ -13,7 +13,7 @@ use lock_core::{
 };
 
 use crate::config::{Endpoint, LOCK_DELAYS, RedisConfig};
-use crate::preflight::check_shared;
+use crate::preflight::{Depth, check_shared};
 use crate::protocol::GrantFilter;
 use crate::stored_grant::{SHARED, StoredGrant};
 use crate::topology::Router;
@@ -35,7 +35,7 @@ impl RedisBackend {
         Self { router: Router::new(config) }
     }
 
-    /// Returns the holders of a lock whose key has `stored`. That needs a request only if it is shared.
+    /// Returns the holders of a lock whose key contains `stored`. Only a shared lock needs another request.
     async fn holders_of(&self, name: &LockName, stored: &StoredGrant) -> Result<Vec<Holder>> {
         if stored.value != SHARED {
             return Ok(vec![stored.holder(name.clone())]);
@@ -79,7 +79,7 @@ impl Backend for RedisBackend {
         capabilities.can_force_release = true;
         capabilities.can_share = true;
         capabilities.has_watermarks = true;
-        // With an invalid delay, each request reports that, and not an invalid TTL.
+        // With an invalid delay, the maximum TTL is left as it is, so that requests report the delay and not their TTL.
         if let Some(delay) = config.lock_delay.filter(|delay| LOCK_DELAYS.contains(delay)) {
             capabilities.has_lock_delay = true;
             capabilities.ttl_max = delay;
@@ -123,7 +123,8 @@ impl Backend for RedisBackend {
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
         // Only releases are published.
-        let Some((claim, what)) = seen.map(|seen| watch_for_release(name, seen)) else { return pending().await };
+        let Some(holder) = seen else { return pending().await };
+        let (claim, what) = watch_for_release(name, holder);
         self.watch(&claim, what).await;
     }
 
@@ -132,6 +133,8 @@ impl Backend for RedisBackend {
         if release == Release::Released || only.is_none() {
             return Ok(release);
         }
+
+        // The token may be that of a reader.
         let is_selected = |holder: &Holder| holder.mode == Mode::Shared && holder.token == only;
         let holders = self.router.on_server_of(name, async |server| match server.inspect(name).await? {
             Some(stored) if stored.value == SHARED => server.holders(name).await,
@@ -148,8 +151,11 @@ impl Backend for RedisBackend {
             let message = "listing locks is not supported with proxy=true; list them on each server behind the proxy";
             return Err(Error::new(ErrorKind::Unsupported, message).without_effect());
         }
-        let found = BTreeMap::from_iter(self.router.on_primaries(async |server| server.list(prefix).await).await?);
-        let found = Vec::from_iter(found.into_iter().filter(|(name, _)| after.is_none_or(|after| name > after)));
+        let scanned = self.router.on_primaries(async |server| server.list(prefix).await).await?;
+        // The map sorts the locks, and removes duplicates.
+        let by_name = BTreeMap::from_iter(scanned);
+        let found: Vec<_> = by_name.into_iter().filter(|(name, _)| after.is_none_or(|after| name > after)).collect();
+
         let mut items = Vec::new();
         for batch in found.chunks(CONCURRENT_READS) {
             let holders = try_join_all(batch.iter().map(|(name, stored)| self.holders_of(name, stored))).await?;
@@ -179,7 +185,7 @@ impl Backend for RedisBackend {
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
-        let mut findings = self.router.preflight(ttl, false, async |claim| claim.try_out(self).await).await;
+        let mut findings = self.router.preflight(ttl, Depth::Full, async |claim| claim.try_out(self).await).await;
         if findings.iter().all(|finding| finding.level != Level::Refused) {
             report_progress();
             findings.push(check_shared(async |claim| claim.try_out(self).await).await);
@@ -188,7 +194,7 @@ impl Backend for RedisBackend {
     }
 
     async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
-        self.router.preflight(ttl, true, async |claim| claim.try_out(self).await).await
+        self.router.preflight(ttl, Depth::Quick, async |claim| claim.try_out(self).await).await
     }
 
     async fn close(&self) {
@@ -214,18 +220,18 @@ impl Backend for RedisBackend {
 
 /// Returns the condition for mutual exclusion.
 fn assumption(config: &RedisConfig) -> &'static str {
-    match (&config.endpoint, config.replicas) {
+    match config.endpoint {
         _ if config.is_proxied => {
             "every proxy always sends a key to the same server, the servers keep their data (no restart, failover, \
              flush or eviction), and no server's clock is set forward"
         }
-        (Endpoint::Cluster { .. }, _) if config.lock_delay.is_some() => {
+        Endpoint::Cluster { .. } if config.lock_delay.is_some() => {
             "every client has the same lock_delay, no replaced primary keeps granting or extending locks, no client \
              requests a lock on a spare before it takes over, a running primary loses keys only in a flush (no \
              eviction or deletion), no server fails within lock_delay of a migration of the locks' slot, no server's \
              clock is set forward or is ahead of another's, and most of the seeds that respond are in the cluster"
         }
-        (Endpoint::Sentinel(_), _) if config.lock_delay.is_some() => {
+        Endpoint::Sentinel(_) if config.lock_delay.is_some() => {
             "every client has the same lock_delay, no replaced primary keeps granting or extending locks, no client \
              requests a lock on a spare before it takes over, a running primary loses keys only in a flush (no \
              eviction or deletion), and no server's clock is set forward. With Sentinel, most of the sentinels that \
@@ -236,26 +242,26 @@ fn assumption(config: &RedisConfig) -> &'static str {
              requests a lock on a spare before it takes over, a running primary loses keys only in a flush (no \
              eviction or deletion), and no server's clock is set forward"
         }
-        (Endpoint::Cluster { .. }, 0) => {
+        Endpoint::Cluster { .. } if config.replicas == 0 => {
             "the primaries keep their data (no restart, failover, flush or eviction), no server's clock is set \
              forward or is ahead of another's, and most of the seeds that respond are in the cluster"
         }
-        (Endpoint::Cluster { .. }, _) => {
+        Endpoint::Cluster { .. } => {
             "the replica that a failover promotes has confirmed every grant and extension of the old primary, no \
              shard fails over while slots migrate to or from it, the servers keep their data (no restart, flush or \
              eviction), no server's clock is set forward or is ahead of another's, and most of the seeds that respond \
              are in the cluster"
         }
-        (Endpoint::Sentinel(_), 0) => {
+        Endpoint::Sentinel(_) if config.replicas == 0 => {
             "the server keeps its data (no restart, failover, flush or eviction), its clock is not set forward, and \
              most of the sentinels that respond monitor it"
         }
-        (Endpoint::Sentinel(_), _) => {
+        Endpoint::Sentinel(_) => {
             "the replica that a failover promotes has confirmed every grant and extension of the old primary, the \
              servers keep their data (no restart, flush or eviction), and no server's clock is set forward or is \
              ahead of the primary's. With Sentinel, most of the sentinels that respond must also monitor these servers"
         }
-        (_, 0) => {
+        _ if config.replicas == 0 => {
             "the server keeps its data (no restart, failover, flush or eviction), and its clock is not set forward"
         }
         _ => {

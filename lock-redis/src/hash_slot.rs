@@ -13,7 +13,8 @@ static CRC: Crc<u16> = Crc::<u16>::new(&CRC_16_XMODEM);
 static TAGS: Lazy<Vec<u32>> = Lazy::new(|| {
     let mut tags = vec![None; SLOTS.into()];
     for number in 0..=LARGEST_TAG {
-        tags[usize::from(hash(&[&number.to_string()]))].get_or_insert(number);
+        let slot = hash(&[&number.to_string()]);
+        tags[usize::from(slot)].get_or_insert(number);
     }
     tags.into_iter().flatten().collect()
 });
@@ -43,8 +44,10 @@ pub(crate) fn tag_for(slot: u16) -> u32 {
 }
 
 /// Returns the slots that are in both ranges, if there are any.
-pub(crate) fn common(one: &RangeInclusive<u16>, other: &RangeInclusive<u16>) -> Option<RangeInclusive<u16>> {
-    Some(*one.start().max(other.start())..=*one.end().min(other.end())).filter(|slots| !slots.is_empty())
+pub(crate) fn intersection(one: &RangeInclusive<u16>, other: &RangeInclusive<u16>) -> Option<RangeInclusive<u16>> {
+    let start = *one.start().max(other.start());
+    let end = *one.end().min(other.end());
+    if start <= end { Some(start..=end) } else { None }
 }
 
 fn hash(parts: &[&str]) -> u16 {

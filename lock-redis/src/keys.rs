@@ -44,7 +44,10 @@ impl Keys {
 
     /// Returns the key of the tombstone of a released claim.
     pub(crate) fn tombstone<'a>(&'a self, name: &'a LockName, owner: OwnerId) -> impl Display + Sync + 'a {
-        display_fn(move |f| self.auxiliary(name, "released ", "").fmt(f).and_then(|()| owner.fmt(f)))
+        display_fn(move |f| {
+            self.auxiliary(name, "released ", "").fmt(f)?;
+            owner.fmt(f)
+        })
     }
 
     /// Returns the key of a lock's queue of waiters.
@@ -82,19 +85,28 @@ impl Keys {
         display_fn(move |f| write_all(f, [&self.prefix, "\tdelay values"]))
     }
 
-    /// Returns a number that is equal for locks that one script can use, or `None` if that is unlikely for any other.
-    pub(crate) fn shared_slot(&self, name: &LockName) -> Option<u16> {
-        match self.needs_tag {
-            true => hash_tag(name.as_str()).map(|_| slot_of(&self.prefix, name.as_str())),
-            false => Some(0),
+    /// Returns the slot by which locks are grouped into batches, because a script can use the keys of only one slot.
+    /// Returns `None` if other locks are unlikely to be in this lock's slot.
+    pub(crate) fn batch_slot(&self, name: &LockName) -> Option<u16> {
+        if !self.needs_tag {
+            // One script can use all locks, so any constant will do.
+            Some(0)
+        } else if hash_tag(name.as_str()).is_some() {
+            Some(slot_of(&self.prefix, name.as_str()))
+        } else {
+            None
         }
     }
 
     /// Returns a key that is in the slot of the lock `name`, and ends with `kind` and `suffix`.
     fn auxiliary<'a>(&'a self, name: &'a LockName, kind: &'a str, suffix: &'a str) -> impl Display + Sync + 'a {
-        display_fn(move |f| match self.needs_tag {
-            true => write!(f, "{}\t{{{}}}{kind}{suffix}", self.prefix, tag_for(slot_of(&self.prefix, name.as_str()))),
-            false => write_all(f, [&self.prefix, "\t", kind, suffix]),
+        display_fn(move |f| {
+            if self.needs_tag {
+                let tag = tag_for(slot_of(&self.prefix, name.as_str()));
+                write!(f, "{}\t{{{tag}}}{kind}{suffix}", self.prefix)
+            } else {
+                write_all(f, [&self.prefix, "\t", kind, suffix])
+            }
         })
     }
 
@@ -123,7 +135,8 @@ impl Keys {
     /// Returns the name of the watermark with this key, if it is one.
     pub(crate) fn watermark_name(&self, key: &[u8]) -> Option<LockName> {
         let key = std::str::from_utf8(key).ok()?;
-        let name = LockName::new(key.strip_prefix(&self.prefix)?.split_once("watermark ")?.1).ok()?;
+        let (_, name) = key.strip_prefix(&self.prefix)?.split_once("watermark ")?;
+        let name = LockName::new(name).ok()?;
         let expected = self.watermark(&name).to_string();
         (key == expected).then_some(name)
     }
@@ -135,7 +148,7 @@ impl Keys {
     }
 }
 
-/// This is faster than `write!`.
+/// Writes `parts` in order, which is faster than `write!`.
 fn write_all<const N: usize>(f: &mut fmt::Formatter<'_>, parts: [&str; N]) -> fmt::Result {
     parts.into_iter().try_for_each(|part| f.write_str(part))
 }
@@ -147,7 +160,8 @@ mod tests {
     #[test]
     fn only_the_key_of_a_lock_maps_back_to_a_name() {
         for prefix in ["lock:", "", "a*"] {
-            let (keys, owner) = (Keys::new(prefix, false), OwnerId::random());
+            let keys = Keys::new(prefix, false);
+            let owner = OwnerId::random();
             let name = LockName::new("orders/{1}").unwrap();
             assert_eq!(keys.name(keys.lock(&name).to_string().as_bytes()), Some(name.clone()));
             for key in [keys.highest_token(&name).to_string(), keys.tombstone(&name, owner).to_string()] {

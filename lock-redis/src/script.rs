@@ -40,6 +40,19 @@ pub type Word<'a> = &'a (dyn fmt::Display + Sync);
 /// The usual maximum size of one claim in a command, without long names and labels.
 const BYTES_PER_CLAIM: usize = 512;
 
+/// The usual maximum number of words in a command, for each claim and in addition to those.
+const WORDS_PER_CLAIM: usize = 6;
+const COMMON_WORDS: usize = 8;
+
+/// How a command specifies its script.
+#[derive(Clone, Copy)]
+pub(crate) enum ScriptForm {
+    /// `EVAL` with the source code.
+    Code,
+    /// `EVALSHA`, which fails unless the server has cached the script.
+    Hash,
+}
+
 impl Script {
     /// Creates a script from its Lua source code.
     pub fn new(code: &'static str) -> Self {
@@ -53,32 +66,39 @@ impl Script {
         Self { is_eager: true, ..Self::new(code) }
     }
 
-    /// Like [`new`](Self::new), for a script that shows holders. Its caller must not trust a replica that has none.
+    /// Like [`new`](Self::new), for a script that reads holders and may run on a replica. A replica can lag, so the
+    /// caller must not conclude from its response that a lock is free.
     pub(crate) fn inspecting(code: &'static str) -> Self {
         Self { runs_on_replica: true, ..Self::new(code) }
     }
 
-    /// Returns `EVALSHA`, or `EVAL` if it is to be sent `with_code`. `write` adds the number of keys, the keys and the
-    /// arguments of this many `claims`.
-    pub(crate) fn command(&self, with_code: bool, claims: usize, write: impl Fn(&mut CommandWriter)) -> Cmd {
-        let mut command = CommandWriter(Cmd::with_capacity(8 + 6 * claims, BYTES_PER_CLAIM * claims));
-        command.extend(if with_code { ["EVAL", self.code] } else { ["EVALSHA", &self.hash] });
-        write(&mut command);
-        command.0
+    /// Returns the command that runs the script. `write` adds the number of keys, the keys and the arguments.
+    /// `claim_count` only determines the size of the buffer.
+    pub(crate) fn command(&self, form: ScriptForm, claim_count: usize, write: impl Fn(&mut CommandWriter)) -> Cmd {
+        let command = Cmd::with_capacity(COMMON_WORDS + WORDS_PER_CLAIM * claim_count, BYTES_PER_CLAIM * claim_count);
+        let mut writer = CommandWriter { command };
+        match form {
+            ScriptForm::Code => writer.extend(["EVAL", self.code]),
+            ScriptForm::Hash => writer.extend(["EVALSHA", &self.hash]),
+        }
+        write(&mut writer);
+        writer.command
     }
 }
 
 /// A command that is being written.
-pub(crate) struct CommandWriter(Cmd);
+pub(crate) struct CommandWriter {
+    command: Cmd,
+}
 
 impl CommandWriter {
     pub(crate) fn push(&mut self, word: impl fmt::Display) -> &mut Self {
-        self.0.write_arg_fmt(word);
+        self.command.write_arg_fmt(word);
         self
     }
 
     pub(crate) fn extend(&mut self, words: impl IntoIterator<Item = impl fmt::Display>) {
-        words.into_iter().for_each(|word| self.0.write_arg_fmt(word));
+        words.into_iter().for_each(|word| self.command.write_arg_fmt(word));
     }
 }
 

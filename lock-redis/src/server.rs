@@ -9,6 +9,7 @@ use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::reconnect::{Connector, IdentityCheck};
 use crate::keys::Keys;
+use crate::preflight::Depth;
 use crate::protocol::shared::intent;
 use crate::protocol::{Protocol, Requests};
 use crate::queue::advisory::{self, QueueEntry};
@@ -109,11 +110,17 @@ impl Server {
     /// Checks the server's settings and every command that the backend sends. `run_trial` must acquire, extend and
     /// release the claim's lock.
     pub async fn preflight(&self, run_trial: impl AsyncFnOnce(&Claim) -> Result<()>) -> Vec<Finding> {
-        self.run_preflight(false, run_trial).await
+        self.check(Depth::Full, run_trial).await
+    }
+
+    /// Runs the preflight checks of this `depth`.
+    pub(crate) async fn check(&self, depth: Depth, run_trial: impl AsyncFnOnce(&Claim) -> Result<()>) -> Vec<Finding> {
+        preflight::run(&self.connector, &self.protocol, depth, run_trial).await
     }
 }
 
-/// The operations that only this crate and Redlock use. Those with a name of [`lock_core::Backend`] behave like it.
+/// The operations that only this crate and Redlock use. Each one that is named after a method of
+/// [`lock_core::Backend`] behaves like that method.
 #[doc(hidden)]
 impl Server {
     pub fn set_timeouts(&self, timeouts: Timeouts) {
@@ -167,7 +174,8 @@ impl Server {
     }
 
     pub async fn run_preflight(&self, is_quick: bool, trial: impl AsyncFnOnce(&Claim) -> Result<()>) -> Vec<Finding> {
-        preflight::run(&self.connector, &self.protocol, is_quick, trial).await
+        let depth = if is_quick { Depth::Quick } else { Depth::Full };
+        self.check(depth, trial).await
     }
 
     pub async fn check_settings(&self, connection: &Arc<Connection>) -> Result<()> {

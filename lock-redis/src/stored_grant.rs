@@ -19,6 +19,13 @@ pub struct StoredGrant {
     pub left: Option<Duration>,
 }
 
+/// The fields of a value in this crate's format.
+struct Fields<'a> {
+    owner: &'a str,
+    token: FencingToken,
+    about: &'a str,
+}
+
 impl StoredGrant {
     /// Creates a stored grant from a key's value and remaining TTL.
     pub fn new(value: impl Into<Vec<u8>>, left: Option<Duration>) -> Self {
@@ -42,7 +49,7 @@ impl StoredGrant {
 
     /// Returns the grant's fencing token, or `None` if the value is not in this crate's format.
     pub fn token(&self) -> Option<FencingToken> {
-        Some(self.fields()?.1)
+        Some(self.fields()?.token)
     }
 
     /// Returns whether `owner` holds the lock.
@@ -53,12 +60,11 @@ impl StoredGrant {
     /// Describes the lock's holder. If another lock library wrote the value, the raw value is reported as the owner.
     pub fn holder(&self, name: LockName) -> Holder {
         let mut holder = match self.fields() {
-            None => {
-                let raw = std::str::from_utf8(&self.value)
-                    .map_or_else(|_| self.value.escape_ascii().to_string(), str::to_owned);
-                Holder::new(name, raw)
-            }
-            Some((owner, token, about)) => {
+            None => match std::str::from_utf8(&self.value) {
+                Ok(text) => Holder::new(name, text),
+                Err(_) => Holder::new(name, self.value.escape_ascii().to_string()),
+            },
+            Some(Fields { owner, token, about }) => {
                 let holder = Holder::new(name, owner).with_token(token);
                 match about.parse() {
                     Ok(about) => holder.with_about(&about),
@@ -71,11 +77,11 @@ impl StoredGrant {
     }
 
     /// Returns the owner, the token and the description, if the value is in this crate's format.
-    fn fields(&self) -> Option<(&str, FencingToken, &str)> {
+    fn fields(&self) -> Option<Fields<'_>> {
         let mut fields = std::str::from_utf8(&self.value).ok()?.splitn(3, ' ');
         let owner = fields.next().filter(|owner| owner.parse::<OwnerId>().is_ok())?;
         let token = fields.next()?.parse().ok()?;
-        Some((owner, token, fields.next().unwrap_or_default()))
+        Some(Fields { owner, token, about: fields.next().unwrap_or_default() })
     }
 }
 

@@ -1,29 +1,31 @@
 //! Waits for a release, a waiter's turn or the loss of a grant, with Pub/Sub.
 //!
 //! Each held lock has a watch. So whatever a holder does not need while it waits is boxed, to keep its future small.
-use std::error::Error as _;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::Backoff;
 use lock_core::{Claim, Error, ErrorKind, Holder, LockName, Mode, Result, Watching};
-use redis::{RedisError, Value};
+use redis::Value;
 use tokio::time::{sleep, timeout};
 
 use crate::connection::reconnect::Connector;
 use crate::connection::subscription::Subscription;
 use crate::connection::{Connection, STALL_TIMEOUT};
+use crate::error::redis_source;
 use crate::protocol::shared;
-use crate::queue::{ALARM, Position, Queues, TURN};
+use crate::queue::{ALARM, Position, Queues, TURN, WaiterSubscriptions};
 use crate::stored_grant::has_owner;
 
 /// The range of the backoff between a holder's attempts to subscribe.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
-/// Returns when `watch` succeeds, and so never if it cannot subscribe. A holder's watch is retried during an outage.
-/// The core restarts a waiter's, but a holder's only if the outage has also affected one of its extensions.
+/// Runs `watch`, and returns when it succeeds. A holder's watch is retried during an outage. After any other failure,
+/// this never returns.
+///
+/// The core restarts a waiter's watch itself. It restarts a holder's only if the outage has also affected an extension.
 pub(crate) async fn retry<F: Future<Output = Result<()>>>(what: Watching, watch: impl Fn() -> F) {
     let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     while let Err(kind) = watch().await.map_err(|error| error.kind()) {
@@ -36,9 +38,9 @@ pub(crate) async fn retry<F: Future<Output = Result<()>>>(what: Watching, watch:
 
 /// Waits until `what` may have occurred. Fails if it cannot subscribe, or is redirected within a cluster.
 pub(crate) async fn wait(connector: &Connector, queues: &Queues, claim: &Claim, what: Watching) -> Result<()> {
-    match Position::of(claim).filter(|_| what == Watching::Turn) {
-        None => watch_lock(connector, queues, claim, what).await,
-        Some(position) => Box::pin(watch_queued(connector, queues, claim, position)).await,
+    match Position::of(claim) {
+        Some(position) if what == Watching::Turn => Box::pin(watch_queued(connector, queues, claim, position)).await,
+        _ => watch_lock(connector, queues, claim, what).await,
     }
 }
 
@@ -59,9 +61,10 @@ async fn watch_turn(connector: &Connector, queues: &Queues, claim: &Claim, posit
     if channels.received(&connection).is_none() {
         return Ok(());
     }
-    let Ok([mut own, alarm]) = channels.subscribe(&connection).await else { return Ok(()) };
+    let Ok(WaiterSubscriptions { mut own, alarm }) = channels.subscribe(&connection).await else { return Ok(()) };
     let called = async {
         own.until(|received| received.total != position.received.own).await;
+        // A call ends the wait immediately. After `standby`, the waiter that is ahead first gets its turn.
         let _ = timeout(TURN, own.until(|received| received.immediate != position.received.calls)).await;
     };
     tokio::select! {
@@ -86,8 +89,12 @@ async fn watch_lock(connector: &Connector, queues: &Queues, claim: &Claim, what:
             // If the key cannot be read, a message may still arrive.
             result => result.unwrap_or(false),
         };
-        // This also returns if the connection ends, since no message can arrive then.
-        if is_due || !subscription.message().await || what == Watching::Turn {
+        if is_due {
+            return Ok(());
+        }
+        // Any message wakes a waiter, whereas a holder reads the key again. Without a connection, none can arrive.
+        let is_connected = subscription.message().await;
+        if !is_connected || what == Watching::Turn {
             return Ok(());
         }
     }
@@ -98,15 +105,19 @@ async fn has_occurred(queues: &Queues, connection: &Arc<Connection>, claim: &Cla
         return shared::check(queues, connection, claim, what).await;
     }
     let key = connection.keys.lock(&claim.name).to_string();
-    Ok(match connection.send(redis::cmd("GET").arg(key), STALL_TIMEOUT).await? {
-        // A holder checks whether it has lost its grant, and a waiter whether it has missed a grant.
-        Value::BulkString(value) => has_owner(&value, claim.owner) == (what == Watching::Turn),
-        value => value == Value::Nil,
-    })
+    match connection.send(redis::cmd("GET").arg(key), STALL_TIMEOUT).await? {
+        // The lock is free.
+        Value::Nil => Ok(true),
+        // A waiter checks whether it has missed its own grant.
+        Value::BulkString(value) if what == Watching::Turn => Ok(has_owner(&value, claim.owner)),
+        // A holder checks whether it has lost its grant.
+        Value::BulkString(value) => Ok(!has_owner(&value, claim.owner)),
+        _ => Ok(false),
+    }
 }
 
 fn is_redirect(error: &Error) -> bool {
-    error.source().and_then(|source| source.downcast_ref::<RedisError>()?.redirect_node()).is_some()
+    redis_source(error).is_some_and(|source| source.redirect_node().is_some())
 }
 
 /// Returns the arguments of a watch that returns when `holder` releases the lock `name`.

@@ -9,6 +9,9 @@ use lock_net::tls_settings;
 use crate::config::sentinel::SentinelConfig;
 use crate::config::{Endpoint, RedisConfig, Role};
 
+const TLS_SCHEMES: [&str; 6] =
+    ["rediss", "rediss+sentinel", "rediss+cluster", "valkeys", "valkeys+sentinel", "valkeys+cluster"];
+
 impl RedisConfig {
     /// Creates a configuration from a URL in one of these forms:
     ///
@@ -27,13 +30,16 @@ impl RedisConfig {
     /// Sentinel service or cluster, or has an unsupported component, an unknown option or an invalid value.
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
+        let has_tls = TLS_SCHEMES.contains(&url.scheme());
         let config = match url.scheme() {
             "redis+unix" => at_socket(&mut settings)?,
-            "redis+sentinel" | "valkey+sentinel" => via_sentinel(&mut settings, false)?,
-            "rediss+sentinel" | "valkeys+sentinel" => via_sentinel(&mut settings, true)?,
-            "redis+cluster" | "valkey+cluster" => in_cluster(&mut settings, false)?,
-            "rediss+cluster" | "valkeys+cluster" => in_cluster(&mut settings, true)?,
-            scheme => at_host(&mut settings, matches!(scheme, "rediss" | "valkeys"))?,
+            "redis+sentinel" | "rediss+sentinel" | "valkey+sentinel" | "valkeys+sentinel" => {
+                via_sentinel(&mut settings, has_tls)?
+            }
+            "redis+cluster" | "rediss+cluster" | "valkey+cluster" | "valkeys+cluster" => {
+                in_cluster(&mut settings, has_tls)?
+            }
+            _ => at_host(&mut settings, has_tls)?,
         };
         let mut config = with_replica_options(config, &mut settings)?;
         config.lock_delay = settings.duration("lock_delay")?;
@@ -57,7 +63,9 @@ impl RedisConfig {
         let path = settings.path().trim_start_matches('/');
         let database = database(settings, path, "redis://localhost/0")?;
         let tls = if has_tls { Some(tls(settings)?) } else { None };
-        let common = Self::at(Endpoint::Unix(PathBuf::new())).with_database(database).with_options(settings)?;
+        // Each host replaces this endpoint with its own.
+        let placeholder = Endpoint::Unix(PathBuf::new());
+        let common = Self::at(placeholder).with_database(database).with_options(settings)?;
         let at = |host: &Host| {
             let server = (host.name(), host.port().unwrap_or(Self::DEFAULT_PORT)).into();
             Self { endpoint: Endpoint::Tcp { server, tls: tls.clone(), role: Role::Any }, ..common.clone() }
@@ -115,8 +123,10 @@ fn tls(settings: &mut Settings<'_>) -> Result<Tls> {
 /// Reads the database number from `path` or from the option `db`.
 fn database(settings: &mut Settings<'_>, path: &str, example: &str) -> Result<u32> {
     let option = settings.parse("db", "a database number")?;
+    if path.is_empty() {
+        return Ok(option.unwrap_or(0));
+    }
     match path.parse() {
-        _ if path.is_empty() => Ok(option.unwrap_or(0)),
         Ok(number) if option.is_none_or(|option| option == number) => Ok(number),
         Ok(_) => Err(settings.invalid("the path and the option \"db\" select different databases; keep one of them")),
         Err(_) => Err(settings.invalid(format!(

@@ -18,8 +18,8 @@ use crate::config::{Endpoint, RedisConfig, Role};
 use crate::connection::handshake::{Handshake, Wire};
 use crate::connection::info::Info;
 
-/// How long one address is tried before the next one is tried concurrently. It outlasts the pause of a fork, since
-/// another address may by mistake be another server, with other locks.
+/// How long one address is tried before the next one is tried concurrently. This is longer than a server pauses when it
+/// forks, because the next address may by mistake lead to another server, with other locks.
 const ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 
 /// How long a new client waits at most for a majority of its sentinels or seeds, once one has responded. That one may
@@ -57,17 +57,25 @@ enum Target {
     Invalid(&'static str),
 }
 
+impl Target {
+    fn of(config: &RedisConfig) -> Self {
+        if let Some(conflict) = config.conflict() {
+            return Self::Invalid(conflict);
+        }
+        match config.endpoint.clone() {
+            Endpoint::Tcp { server, tls, .. } => {
+                Self::Tcp(Box::new(RemoteHost::new(server).with_attempt_delay(ATTEMPT_DELAY)), tls)
+            }
+            Endpoint::Unix(path) => Self::Unix(path),
+            Endpoint::Sentinel(_) | Endpoint::Cluster { .. } => Self::Invalid("expected the address of one server"),
+        }
+    }
+}
+
 impl Dialer {
     pub(crate) fn new(config: RedisConfig) -> Self {
-        let target = match config.endpoint.clone() {
-            Endpoint::Tcp { server, tls, .. } => {
-                Target::Tcp(Box::new(RemoteHost::new(server).with_attempt_delay(ATTEMPT_DELAY)), tls)
-            }
-            Endpoint::Unix(path) => Target::Unix(path),
-            Endpoint::Sentinel(_) | Endpoint::Cluster { .. } => Target::Invalid("expected the address of one server"),
-        };
         Self {
-            target: config.conflict().map_or(target, Target::Invalid),
+            target: Target::of(&config),
             authenticator: Authenticator::new(config.user.clone(), config.password.clone()),
             tls: Arc::default(),
             timeouts: SharedTimeouts::default(),
@@ -81,9 +89,12 @@ impl Dialer {
 
     /// Returns a dialer that connects only to an independent server.
     pub(crate) fn for_redlock(config: RedisConfig) -> Self {
-        let dialer = Self::new(config);
-        let target = dialer.config.redlock_conflict().map_or(dialer.target, Target::Invalid);
-        Self { target, is_for_redlock: true, ..dialer }
+        let mut dialer = Self::new(config);
+        dialer.is_for_redlock = true;
+        if let Some(conflict) = dialer.config.redlock_conflict() {
+            dialer.target = Target::Invalid(conflict);
+        }
+        dialer
     }
 
     /// Returns a dialer for one server of this deployment, which shares the timeouts and the accepted credentials.
@@ -91,7 +102,7 @@ impl Dialer {
         let endpoint = Endpoint::Tcp { server, tls: self.config.tls().cloned(), role };
         Self {
             timeouts: self.timeouts.clone(),
-            // A shared log reports each other server as a failover.
+            // A log reports each change of server as a failover, so only the primaries of a service share one.
             log: if role == Role::Primary { Arc::clone(&self.log) } else { Arc::default() },
             authenticator: self.authenticator.for_other_server(),
             tls: Arc::clone(&self.tls),
@@ -118,13 +129,15 @@ impl Dialer {
         wire.map_err(|error| error.without_effect().in_context(format_args!("connecting to {}", self.config.endpoint)))
     }
 
+    /// Adds to the error of an unreachable server who has announced its address.
     fn with_origin(&self, error: Error) -> Error {
-        let Some(Announcer { name, settings }) = self.announcer.filter(|_| error.kind() == ErrorKind::Unavailable)
-        else {
+        let Some(Announcer { name, settings }) = self.announcer else { return error };
+        if error.kind() != ErrorKind::Unavailable {
             return error;
-        };
+        }
         let origin = format!("{name} announced this address; behind NAT or port mapping, {settings}");
-        // Without its cause, even a refused connection is a hiccup: a failover may replace this server.
+        // The cause is dropped, so that even a refused connection counts as transient: a failover may replace this
+        // server.
         Error::new(error.kind(), format!("{error}; {origin}"))
     }
 
@@ -142,8 +155,8 @@ impl Dialer {
                 _ => Err(Error::new(ErrorKind::Unexpected, "the connection has no address")),
             }
         };
-        let open = |login| self.timeouts.connect_deadline().run("the server", open(login));
-        self.authenticator.authenticate(&self.timeouts, open).await
+        let open_in_time = |login| self.timeouts.connect_deadline().run("the server", open(login));
+        self.authenticator.authenticate(&self.timeouts, open_in_time).await
     }
 
     /// Returns one address for each distinct primary that the host name leads to, if it has several addresses.
@@ -155,13 +168,24 @@ impl Dialer {
         }
         let tls = self.tls.load(tls.as_ref(), &host.address().host).await?;
         let login = self.authenticator.accepted().or_else(|| self.login_without_password());
-        let identify = async |address: SocketAddr| {
-            let info = self.connect(address, tls.as_ref(), login.as_ref()).await.ok()?.info().await?;
-            Some((info.get("run_id").filter(|_| info.get("role") == Some("master"))?.to_owned(), address))
+        let primary_run_id = async |address: SocketAddr| {
+            let mut wire = self.connect(address, tls.as_ref(), login.as_ref()).await.ok()?;
+            let info = wire.info().await?;
+            if info.get("role") != Some("master") {
+                return None;
+            }
+            info.get("run_id").map(str::to_owned)
         };
         let limit = self.timeouts.request() / 3;
-        let servers = join_all(addresses.iter().map(|address| timeout(limit, identify(*address)))).await;
-        Ok(BTreeMap::from_iter(servers.into_iter().flatten().flatten()).into_values().collect())
+        let run_ids = join_all(addresses.iter().map(|address| timeout(limit, primary_run_id(*address)))).await;
+
+        let mut by_run_id = BTreeMap::new();
+        for (address, run_id) in addresses.iter().zip(run_ids) {
+            if let Ok(Some(run_id)) = run_id {
+                by_run_id.insert(run_id, *address);
+            }
+        }
+        Ok(by_run_id.into_values().collect())
     }
 
     async fn open(&self, login: Option<Login>) -> Result<Wire> {
@@ -176,6 +200,7 @@ impl Dialer {
             }
             Target::Invalid(reason) => return Err(Error::new(ErrorKind::InvalidConfig, *reason)),
         };
+
         // A server that cannot grant locks is the last resort. It can still be inspected, and reports why it cannot.
         let last_resort = &Mutex::new(None);
         let attempt = |address, has_others| async move {
@@ -187,8 +212,10 @@ impl Dialer {
             }
             Ok(wire)
         };
-        let wire = host.connect(deadline, attempt).await;
-        wire.or_else(|error| lock(last_resort).take().ok_or(error))
+        match host.connect(deadline, attempt).await {
+            Ok(wire) => Ok(wire),
+            Err(error) => lock(last_resort).take().ok_or(error),
+        }
     }
 
     async fn connect(&self, address: SocketAddr, tls: Option<&TlsClient>, login: Option<&Login>) -> Result<Wire> {
@@ -199,7 +226,8 @@ impl Dialer {
         Ok(wire)
     }
 
-    /// Without a password, the client crate would skip authentication and ignore the user.
+    /// Returns the configured user with an empty password. Without any password, the client crate would skip
+    /// authentication and ignore the user.
     fn login_without_password(&self) -> Option<Login> {
         let hint = match self.config.role() {
             Role::Sentinel => "sentinel_username was given without a password",

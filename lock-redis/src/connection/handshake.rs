@@ -24,7 +24,7 @@ const PIPELINE_SIZE: usize = 1024;
 /// An authenticated connection, and the task that drives it until this is dropped.
 pub(crate) struct Wire {
     pub(crate) redis: MultiplexedConnection,
-    /// Each request in flight has a clone.
+    /// Counts the requests in flight: each of them holds a clone.
     pub(crate) requests: Arc<()>,
     pub(crate) channels: Arc<Channels>,
     /// `None` for a Unix socket.
@@ -84,8 +84,9 @@ impl Handshake<'_> {
         PubSub::new(&self.connection_info(), stream).await.map_err(|error| self.explain(error))
     }
 
-    /// Sends one command, since a RESP2 handshake may be empty. It shows a server that is unresponsive, is full or
-    /// needs a password. `INFO` also shows a proxy that would otherwise close the connection later, under a request.
+    /// Sends one command, since a RESP2 handshake may be empty. The command detects a server that is unresponsive, is
+    /// full or needs a password. `INFO` also detects a proxy that would otherwise close the connection during a
+    /// request.
     async fn verify(self, wire: &mut Wire) -> Result<()> {
         let command: &[&str] = if self.config.is_proxied { &["PING"] } else { &["INFO", "server"] };
         match redis::Cmd::new().arg(command).exec_async(&mut wire.redis).await {
@@ -112,9 +113,7 @@ impl Handshake<'_> {
     }
 
     fn explain(self, error: RedisError) -> Error {
-        let dropped = || Error::new(ErrorKind::Unavailable, "the server closed the connection during the handshake");
-        if let Some(error) = self.status.and_then(StreamStatus::failure).or(error.is_connection_dropped().then(dropped))
-        {
+        if let Some(error) = self.transport_failure(&error) {
             // twemproxy closes the connection on a command that it does not forward.
             return if error.kind() == ErrorKind::Unavailable { self.with_proxy_hint(error) } else { error };
         }
@@ -132,9 +131,28 @@ impl Handshake<'_> {
             Some(login) => &login.password,
             None => &Secret::new(""),
         };
-        let options = "sentinels use sentinel_username, and sentinel_password or sentinel_password_file";
-        let hint = self.login.and_then(|it| it.hint).or((self.config.role() == Role::Sentinel).then_some(options));
-        classify_handshake(error, secret).with_rejection_hint(hint)
+        classify_handshake(error, secret).with_rejection_hint(self.credentials_hint())
+    }
+
+    /// Returns an error if TLS has failed, or the server has closed the connection.
+    fn transport_failure(self, error: &RedisError) -> Option<Error> {
+        if let Some(failure) = self.status.and_then(StreamStatus::failure) {
+            Some(failure)
+        } else if error.is_connection_dropped() {
+            Some(Error::new(ErrorKind::Unavailable, "the server closed the connection during the handshake"))
+        } else {
+            None
+        }
+    }
+
+    fn credentials_hint(self) -> Option<&'static str> {
+        if let Some(hint) = self.login.and_then(|login| login.hint) {
+            Some(hint)
+        } else if self.config.role() == Role::Sentinel {
+            Some("sentinels use sentinel_username, and sentinel_password or sentinel_password_file")
+        } else {
+            None
+        }
     }
 
     fn lacks_resp3(self, error: &RedisError) -> bool {
@@ -147,17 +165,25 @@ impl Handshake<'_> {
     }
 
     fn with_proxy_hint(self, error: Error) -> Error {
-        let hint = match self.config.role() {
-            _ if self.is_for_redlock => REDLOCK_NEEDS_SERVERS,
-            _ if self.config.is_proxied => match self.login.and_then(|login| login.user.as_ref()) {
-                Some(_) => "twemproxy accepts no user, so write redis://:password@host",
-                None => return error,
-            },
-            Role::Any => "for a proxy such as twemproxy or Envoy, add the option proxy=true",
-            Role::Node => "for a proxy such as twemproxy or Envoy, use redis://host:port?proxy=true",
-            Role::Primary | Role::Replica | Role::Sentinel | Role::Importer => return error,
-        };
-        Error::new(error.kind(), format!("{error}; {hint}"))
+        match self.proxy_hint() {
+            Some(hint) => Error::new(error.kind(), format!("{error}; {hint}")),
+            None => error,
+        }
+    }
+
+    fn proxy_hint(self) -> Option<&'static str> {
+        if self.is_for_redlock {
+            return Some(REDLOCK_NEEDS_SERVERS);
+        }
+        if self.config.is_proxied {
+            let has_user = self.login.is_some_and(|login| login.user.is_some());
+            return has_user.then_some("twemproxy accepts no user, so write redis://:password@host");
+        }
+        match self.config.role() {
+            Role::Any => Some("for a proxy such as twemproxy or Envoy, add the option proxy=true"),
+            Role::Node => Some("for a proxy such as twemproxy or Envoy, use redis://host:port?proxy=true"),
+            Role::Primary | Role::Replica | Role::Sentinel | Role::Importer => None,
+        }
     }
 }
 
@@ -168,11 +194,13 @@ async fn drive(driver: impl Future<Output = ()>, requests: Weak<()>, channels: A
     let mut has_yielded = false;
     poll_fn(|cx| {
         // One reference belongs to the connection.
-        has_yielded = requests.strong_count() > 2 && !has_yielded;
-        if has_yielded {
+        let in_flight = requests.strong_count().saturating_sub(1);
+        if in_flight > 1 && !has_yielded {
+            has_yielded = true;
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
+        has_yielded = false;
         driver.as_mut().poll(cx)
     })
     .await;

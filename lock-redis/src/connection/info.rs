@@ -12,6 +12,8 @@ impl Info {
         self.0.lines().find_map(|line| line.trim_end().strip_prefix(field)?.strip_prefix(':'))
     }
 
+    /// Returns the number of replicas.
+    ///
     /// A backup with `redis-cli --rdb` is listed as a replica without a port, and is not counted.
     pub(crate) fn connected_replicas(&self) -> Option<u32> {
         let listed: u32 = self.get("connected_slaves")?.parse().ok()?;
@@ -48,14 +50,13 @@ impl ServerRun {
 
     /// Parses a response that has just arrived.
     pub(crate) fn read(info: &Info) -> Result<Self> {
-        let uptime = info.get("uptime_in_seconds").and_then(|uptime| uptime.parse::<i64>().ok());
-        let has_negative_uptime = uptime.is_some_and(i64::is_negative);
-        let uptime = uptime.map(|uptime| Duration::from_secs(uptime.try_into().unwrap_or(0)));
-        let (Some(id), Some(uptime)) = (info.get("run_id"), uptime) else {
+        let seconds = info.get("uptime_in_seconds").and_then(|seconds| seconds.parse::<i64>().ok());
+        let (Some(id), Some(seconds)) = (info.get("run_id"), seconds) else {
             let message = "INFO omits run_id or uptime_in_seconds; use Valkey, or Redis 6.0 or later";
             return Err(Error::new(ErrorKind::Unsupported, message));
         };
-        let uptime = uptime.saturating_sub(ROUNDING);
+        let has_negative_uptime = seconds.is_negative();
+        let uptime = Duration::from_secs(seconds.try_into().unwrap_or(0)).saturating_sub(ROUNDING);
         Ok(Self { id: id.to_owned(), uptime, read_at: Clock::system().now(), has_negative_uptime })
     }
 }

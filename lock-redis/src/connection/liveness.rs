@@ -53,8 +53,12 @@ impl Liveness {
 
     pub(super) fn record_response(&self, sent: Instant) {
         let now = Instant::now();
-        let next = Timing { last_response: now, last_latency: now - sent, is_stalled: false };
-        self.timing.send_if_modified(|timing| std::mem::replace(timing, next).is_stalled);
+        self.timing.send_if_modified(|timing| {
+            let was_stalled = timing.is_stalled;
+            *timing = Timing { last_response: now, last_latency: now - sent, is_stalled: false };
+            // Only a recovery wakes the receivers.
+            was_stalled
+        });
     }
 
     pub(super) fn is_stalled(&self) -> bool {
@@ -76,9 +80,10 @@ impl Liveness {
         limit: Duration,
     ) -> RequestError {
         tokio::select! {
-            dead = timeout_at(sent + limit, self.wait_until_dead(dialer, sent, stall)) => {
-                dead.map_or(RequestError::Timeout(limit), |()| RequestError::Disconnected)
-            }
+            result = timeout_at(sent + limit, self.wait_until_dead(dialer, sent, stall)) => match result {
+                Ok(()) => RequestError::Disconnected,
+                Err(_) => RequestError::Timeout(limit),
+            },
             () = dialer.replaced() => RequestError::Replaced,
         }
     }
@@ -92,7 +97,7 @@ impl Liveness {
     }
 
     async fn wait_until_dead(&self, dialer: &Dialer, sent: Instant, stall_timeout: Duration) {
-        // Responses to earlier requests move this.
+        // Responses to earlier requests postpone this time.
         let overdue = || self.expected(sent) + stall_timeout;
         loop {
             while overdue() > Instant::now() {
@@ -113,11 +118,12 @@ async fn probe_server(dialer: &Dialer) {
     loop {
         sleep(PROBE_DELAY).await;
         let Ok(mut wire) = dialer.dial().await else { continue };
-        // Unlike PING, a script waits during `CLIENT PAUSE WRITE`, as the stalled request does.
         // A proxy needs a key to choose a server.
-        let keys = Vec::from_iter(dialer.config.is_proxied.then(|| format!("{}\t", dialer.config.prefix)));
+        let keys = if dialer.config.is_proxied { vec![format!("{}\t", dialer.config.prefix)] } else { Vec::new() };
+        // Unlike PING, a script waits during `CLIENT PAUSE WRITE`, as the stalled request does.
         let response = redis::cmd("EVAL").arg("return 0").arg(keys.len()).arg(keys).exec_async(&mut wire.redis).await;
-        if !response.is_err_and(|error| error.is_io_error()) {
+        let has_responded = !response.is_err_and(|error| error.is_io_error());
+        if has_responded {
             return sleep(STALL_TIMEOUT).await;
         }
     }

@@ -8,7 +8,7 @@ mod pubsub_resp2;
 pub(crate) mod reconnect;
 pub(crate) mod role;
 mod script_cache;
-mod settings_cache;
+pub(crate) mod settings_cache;
 pub(crate) mod subscription;
 mod wait_batch;
 
@@ -32,7 +32,7 @@ use self::info::{Info, ServerRun};
 use self::liveness::Liveness;
 pub(crate) use self::liveness::STALL_TIMEOUT;
 pub use self::liveness::stall_timeout_for;
-use self::pubsub::Channels;
+use self::pubsub::{Channels, LingeringChannel, SubscriptionChange};
 use self::pubsub_resp2::Subscriber;
 use self::script_cache::ScriptCache;
 use self::settings_cache::SettingsCache;
@@ -42,8 +42,6 @@ use crate::error::{RequestError, classify, needs_new_connection, unexpected_clus
 use crate::keys::Keys;
 use crate::script::{CommandWriter, Script, Word};
 
-type Lingering = mpsc::UnboundedSender<(Instant, String)>;
-
 /// A multiplexed connection to one server, and its Pub/Sub subscriptions.
 pub struct Connection {
     dialer: Arc<Dialer>,
@@ -52,8 +50,8 @@ pub struct Connection {
     liveness: Liveness,
     scripts: ScriptCache,
     subscriber: Subscriber,
-    /// The channels that a listener has left, and when.
-    lingering: Lingering,
+    /// Passes the channels that a listener has left to the task that unsubscribes from them.
+    lingering: mpsc::UnboundedSender<LingeringChannel>,
     pub(crate) settings: SettingsCache,
     pub(crate) wait_batch: Arc<WaitBatch>,
     server_run: OnceCell<ServerRun>,
@@ -67,7 +65,12 @@ pub struct Connection {
 }
 
 impl Connection {
-    fn new(dialer: Arc<Dialer>, wire: Wire, lingering: Lingering, for_grants: Option<Arc<Self>>) -> Arc<Self> {
+    fn new(
+        dialer: Arc<Dialer>,
+        wire: Wire,
+        lingering: mpsc::UnboundedSender<LingeringChannel>,
+        for_grants: Option<Arc<Self>>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             keys: Keys::of(&dialer.config),
             liveness: Liveness::new(),
@@ -154,22 +157,23 @@ impl Connection {
         stall_timeout: Duration,
     ) -> Result<Value> {
         let write = |command: &mut CommandWriter| command.push(keys.len()).extend(keys.iter().chain(args));
-        self.evaluate(script, 1, write, stall_timeout).await.map_err(|error| self.explain(error, keys[0]))
+        let claim_count = 1;
+        self.evaluate(script, claim_count, write, stall_timeout).await.map_err(|error| self.explain(error, keys[0]))
     }
 
-    /// Runs a script for this many `claims`. See [`Script::command`].
+    /// Runs a script whose keys and arguments `write` adds. See [`Script::command`].
     pub(crate) async fn evaluate(
         self: &Arc<Self>,
         script: &Script,
-        claims: usize,
+        claim_count: usize,
         write: impl Fn(&mut CommandWriter),
         stall_timeout: Duration,
     ) -> Result<Value, RequestError> {
         if !script.runs_on_replica {
             self.require_primary()?;
         }
-        let send = |with_code| {
-            let command = script.command(with_code, claims, &write);
+        let send = |form| {
+            let command = script.command(form, claim_count, &write);
             async move { self.send(&command, stall_timeout).await }
         };
         self.scripts.evaluate(script, send).await
@@ -231,14 +235,25 @@ impl Connection {
         self.receive(command.query_async(&mut redis), stall_timeout).await
     }
 
-    /// Subscribes to a channel, or unsubscribes from it.
-    pub(crate) async fn set_subscribed(self: &Arc<Self>, channel: &str, is_subscribed: bool) -> Result<()> {
+    pub(crate) async fn subscribe(self: &Arc<Self>, channel: &str) -> Result<()> {
+        self.change_subscription(channel, SubscriptionChange::Subscribe).await
+    }
+
+    pub(crate) async fn unsubscribe(self: &Arc<Self>, channel: &str) -> Result<()> {
+        self.change_subscription(channel, SubscriptionChange::Unsubscribe).await
+    }
+
+    async fn change_subscription(self: &Arc<Self>, channel: &str, change: SubscriptionChange) -> Result<()> {
         if self.config().uses_resp2() {
-            return Box::pin(self.subscriber.set_subscribed(&self.dialer, &self.wire, channel, is_subscribed)).await;
+            return Box::pin(self.subscriber.send(&self.dialer, &self.wire, channel, change)).await;
         }
         let mut redis = self.wire.redis.clone();
-        let request =
-            async { if is_subscribed { redis.subscribe(channel).await } else { redis.unsubscribe(channel).await } };
+        let request = async {
+            match change {
+                SubscriptionChange::Subscribe => redis.subscribe(channel).await,
+                SubscriptionChange::Unsubscribe => redis.unsubscribe(channel).await,
+            }
+        };
         Ok(self.receive(request, STALL_TIMEOUT).await?)
     }
 
@@ -249,12 +264,12 @@ impl Connection {
         stall_timeout: Duration,
     ) -> Result<T, RequestError> {
         let mut response = pin!(response);
-        let _request = Arc::clone(&self.wire.requests);
+        let _in_flight = Arc::clone(&self.wire.requests);
         let on_cancel = PingOnCancel(self);
         let sent = Instant::now();
         let limit = self.dialer.timeouts.response();
         let first_check = (self.liveness.expected(sent) + stall_timeout).min(sent + limit);
-        let result = match timeout_at(first_check, &mut response).await {
+        let received = match timeout_at(first_check, &mut response).await {
             Ok(result) => Ok(result),
             Err(_) => tokio::select! {
                 biased;
@@ -263,17 +278,24 @@ impl Connection {
                 error = Box::pin(self.liveness.failure(&self.dialer, sent, stall_timeout, limit)) => Err(error),
             },
         };
+        // The request was not cancelled.
         std::mem::forget(on_cancel);
-        if result.as_ref().is_err_and(|error| self.liveness.is_fatal(error, sent)) {
-            self.end();
-        }
-        let result = result?;
+
+        let result = match received {
+            Ok(result) => result,
+            Err(no_response) => {
+                if self.liveness.is_fatal(&no_response, sent) {
+                    self.end();
+                }
+                return Err(no_response);
+            }
+        };
         if result.as_ref().is_err_and(|error| needs_new_connection(error, self.config().role())) {
             self.end();
         }
         self.liveness.record_response(sent);
         // After NOSCRIPT the call continues. After any other error it ends, or retries until its timeout.
-        if result.as_ref().err().is_none_or(|error| error.code() == Some("NOSCRIPT")) {
+        if result.is_ok() || result.as_ref().is_err_and(|error| error.code() == Some("NOSCRIPT")) {
             report_progress();
         }
         result.map_err(RequestError::Redis)
@@ -290,8 +312,11 @@ impl Connection {
 async fn send_asking(mut redis: MultiplexedConnection, command: &Cmd) -> RedisResult<Value> {
     let mut pipeline = redis::pipe();
     pipeline.cmd("ASKING").add_command(command.clone());
-    let mut responses = redis.send_packed_commands(&pipeline, 0, 2).await?.into_iter().map(Value::extract_error);
-    match (responses.next(), responses.next()) {
+    let responses = redis.send_packed_commands(&pipeline, 0, pipeline.len()).await?;
+    let mut responses = responses.into_iter().map(Value::extract_error);
+    let asking_response = responses.next();
+    let command_response = responses.next();
+    match (asking_response, command_response) {
         // A denied ASKING explains the redirect that follows it.
         (Some(Err(denied)), Some(Err(error))) if error.redirect_node().is_some() => Err(denied),
         (_, response) => response.unwrap_or(Ok(Value::Nil)),
@@ -304,11 +329,13 @@ struct PingOnCancel<'a>(&'a Arc<Connection>);
 
 impl Drop for PingOnCancel<'_> {
     fn drop(&mut self) {
-        let connection = self.0;
-        if let Ok(runtime) = Handle::try_current()
-            && !connection.has_ended()
-            && !connection.liveness.is_pinging.swap(true, Ordering::Relaxed)
-        {
+        let Self(connection) = *self;
+        let Ok(runtime) = Handle::try_current() else { return };
+        if connection.has_ended() {
+            return;
+        }
+        let was_pinging = connection.liveness.is_pinging.swap(true, Ordering::Relaxed);
+        if !was_pinging {
             runtime.spawn(Arc::clone(connection).ping());
         }
     }

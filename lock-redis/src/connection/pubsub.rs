@@ -6,9 +6,13 @@ use std::sync::{Arc, Mutex};
 use lock_core::internal::lock;
 use redis::{PushInfo, PushKind, Value};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
-/// The channels of one connection, or `None` once it has ended. The listeners for one lock share a channel.
-pub(crate) struct Channels(Mutex<Option<HashMap<String, Arc<Channel>>>>);
+/// The channels of one connection. The listeners for one lock share a channel.
+pub(crate) struct Channels {
+    /// `None` once the connection has ended.
+    by_name: Mutex<Option<HashMap<String, Arc<Channel>>>>,
+}
 
 /// A channel that has listeners, or had one recently.
 #[derive(Default)]
@@ -20,11 +24,23 @@ pub(super) struct Channel {
     pub(super) is_lingering: AtomicBool,
 }
 
+/// A channel that a listener has left, and that stays subscribed for now.
+pub(super) struct LingeringChannel {
+    pub(super) name: String,
+    pub(super) left_at: Instant,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum SubscriptionChange {
+    Subscribe,
+    Unsubscribe,
+}
+
 /// How many messages a channel has received.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Received {
     pub(crate) total: u64,
-    /// Those other than `standby`, which starts a waiter's timer.
+    /// The messages that wake a waiter immediately: all except `standby`, which only starts a waiter's timer.
     pub(crate) immediate: u64,
     pub(crate) ends_with_standby: bool,
     /// Whether the last one is `turn`, which reserves the lock for a waiter.
@@ -33,27 +49,27 @@ pub(crate) struct Received {
 
 impl Channels {
     pub(super) fn new() -> Self {
-        Self(Mutex::new(Some(HashMap::new())))
+        Self { by_name: Mutex::new(Some(HashMap::new())) }
     }
 
     /// Wakes all listeners, and accepts no new ones.
     pub(super) fn close(&self) {
-        lock(&self.0).take();
+        lock(&self.by_name).take();
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        lock(&self.0).is_none()
+        lock(&self.by_name).is_none()
     }
 
     /// Adds a listener, which receives all messages from now on. Returns `None` if the connection has ended.
     pub(super) fn listen(&self, name: &str) -> Option<(Arc<Channel>, watch::Receiver<Received>)> {
-        let mut channels = lock(&self.0);
+        let mut channels = lock(&self.by_name);
         let channel = channels.as_mut()?.entry(name.to_owned()).or_default();
         Some((Arc::clone(channel), channel.messages.subscribe()))
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Arc<Channel>> {
-        lock(&self.0).as_ref()?.get(name).cloned()
+        lock(&self.by_name).as_ref()?.get(name).cloned()
     }
 
     /// Returns the messages so far, or `None` unless the server has confirmed the subscription.
@@ -64,7 +80,7 @@ impl Channels {
     }
 
     pub(super) fn remove_if_unused(&self, name: &str) {
-        if let Some(channels) = lock(&self.0).as_mut()
+        if let Some(channels) = lock(&self.by_name).as_mut()
             && channels.get(name).is_some_and(|channel| channel.listeners() == 0)
         {
             channels.remove(name);
@@ -78,7 +94,9 @@ impl Channels {
                 received.ends_with_standby = message == b"standby";
                 received.ends_with_turn = message == b"turn";
                 received.total += 1;
-                received.immediate += u64::from(!received.ends_with_standby);
+                if !received.ends_with_standby {
+                    received.immediate += 1;
+                }
             });
         }
     }

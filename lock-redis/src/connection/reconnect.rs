@@ -3,7 +3,7 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
-use futures_util::future::{BoxFuture, OptionFuture, join_all};
+use futures_util::future::{BoxFuture, join_all};
 use lock_core::internal::{CallScope, lock};
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::{mpsc, watch};
@@ -42,7 +42,7 @@ impl Connector {
 
     /// Returns the current connection, even if it has stalled or ended.
     pub(crate) fn current(&self) -> Option<Arc<Connection>> {
-        lock(&self.latest).as_ref()?.borrow().as_ref()?.as_ref().ok().cloned()
+        lock(&self.latest).as_ref().and_then(opened_connection)
     }
 
     /// Returns the current connection, if it is healthy.
@@ -71,17 +71,16 @@ impl Connector {
 
     fn join_or_start_attempt(&self) -> Attempt {
         let mut latest = lock(&self.latest);
-        let is_usable = |attempt: &&Attempt| match &*attempt.borrow() {
-            None => attempt.has_changed().is_ok(),
-            Some(result) => result.as_ref().is_ok_and(|connection| connection.is_healthy()),
-        };
-        if let Some(attempt) = latest.as_ref().filter(is_usable) {
+        if let Some(attempt) = latest.as_ref()
+            && is_usable(attempt)
+        {
             return attempt.clone();
         }
+
         let (sender, attempt) = watch::channel(None);
         let dialer = Arc::clone(&self.dialer);
         let check = self.identity_check.clone();
-        let previous = latest.as_ref().and_then(|attempt| attempt.borrow().clone()?.ok());
+        let previous = latest.as_ref().and_then(opened_connection);
         // In a task, since others depend on it even if this caller is cancelled.
         tokio::spawn(async move {
             let connection = match previous {
@@ -94,14 +93,36 @@ impl Connector {
     }
 }
 
+fn opened_connection(attempt: &Attempt) -> Option<Arc<Connection>> {
+    match &*attempt.borrow() {
+        Some(Ok(connection)) => Some(Arc::clone(connection)),
+        _ => None,
+    }
+}
+
+/// Returns whether `attempt` is still in progress, or has opened a connection that is healthy.
+fn is_usable(attempt: &Attempt) -> bool {
+    match &*attempt.borrow() {
+        // `has_changed` fails if the attempt's task was dropped with its runtime.
+        None => attempt.has_changed().is_ok(),
+        Some(Ok(connection)) => connection.is_healthy(),
+        Some(Err(_)) => false,
+    }
+}
+
 /// Opens a new connection, unless `previous` has only stalled and responds first.
 async fn recover_or_replace(previous: Arc<Connection>, check: Option<IdentityCheck>) -> Result<Arc<Connection>> {
-    let mut open = pin!(open(Arc::clone(&previous.dialer), check));
+    let mut opening = pin!(open(Arc::clone(&previous.dialer), check));
     let recovered = join_all(previous.both().map(|connection| connection.liveness.recovered()));
     let opened = tokio::select! {
         biased;
-        _ = recovered => if previous.has_ended() { open.await } else { return Ok(previous) },
-        opened = &mut open => opened,
+        _ = recovered => {
+            if !previous.has_ended() {
+                return Ok(previous);
+            }
+            opening.await
+        }
+        opened = &mut opening => opened,
     };
     // An overloaded server may refuse new connections, and still serve this one.
     if opened.is_err() && !previous.has_ended() {
@@ -113,33 +134,56 @@ async fn recover_or_replace(previous: Arc<Connection>, check: Option<IdentityChe
 
 /// Connects, and fails unless the server passes `check`.
 pub(crate) async fn open(dialer: Arc<Dialer>, check: Option<IdentityCheck>) -> Result<Arc<Connection>> {
-    let open_one = async |for_grants| {
-        let (lingering, to_sweep) = mpsc::unbounded_channel();
-        let connection = Connection::new(Arc::clone(&dialer), dialer.dial().await?, lingering, for_grants);
-        tokio::spawn(subscription::sweep(Arc::downgrade(&connection), to_sweep));
-        let identity = OptionFuture::from(check.as_ref().map(|check| check(Arc::clone(&connection))));
-        let checks = async { tokio::join!(check_role(&connection), identity) };
-        let (role, identity) = CallScope::with_min_timeout(dialer.timeouts.get().connect_timeout).run(checks).await;
-        let result = role.and(identity.unwrap_or(Ok(())));
-        result.map(|()| connection).map_err(|error| error.without_effect().in_context(&dialer.config.endpoint))
-    };
     let open_both = async {
-        let for_grants = if dialer.config.replicas > 0 { Some(open_one(None).await?) } else { None };
-        open_one(for_grants).await
+        let mut for_grants = None;
+        if dialer.config.replicas > 0 {
+            for_grants = Some(open_one(&dialer, check.as_ref(), None).await?);
+        }
+        open_one(&dialer, check.as_ref(), for_grants).await
     };
     let connection = open_both.await.inspect_err(|error| dialer.log.failed(error))?;
+
     // With the address, the log shows a failover behind one host name.
-    let address = connection.wire.address;
-    dialer.log.connected(address.map_or_else(|| dialer.config.endpoint.to_string(), |it| it.to_string()));
+    let server = match connection.wire.address {
+        Some(address) => address.to_string(),
+        None => dialer.config.endpoint.to_string(),
+    };
+    dialer.log.connected(server);
     Ok(connection)
 }
 
-/// A connection to a replica can only show the locks that it has. It is not reused, since the address may soon lead to
-/// a primary. Within a cluster, a replica redirects every request.
+async fn open_one(
+    dialer: &Arc<Dialer>,
+    check: Option<&IdentityCheck>,
+    for_grants: Option<Arc<Connection>>,
+) -> Result<Arc<Connection>> {
+    let (lingering, to_sweep) = mpsc::unbounded_channel();
+    let connection = Connection::new(Arc::clone(dialer), dialer.dial().await?, lingering, for_grants);
+    tokio::spawn(subscription::sweep(Arc::downgrade(&connection), to_sweep));
+
+    let check_identity = async {
+        match check {
+            Some(check) => check(Arc::clone(&connection)).await,
+            None => Ok(()),
+        }
+    };
+    let checks = async { tokio::join!(check_role(&connection), check_identity) };
+    let (role, identity) = CallScope::with_min_timeout(dialer.timeouts.get().connect_timeout).run(checks).await;
+    role.and(identity).map_err(|error| error.without_effect().in_context(&dialer.config.endpoint))?;
+    Ok(connection)
+}
+
+/// Detects a connection to a replica, which can only show the locks that the replica has. Such a connection is not
+/// reused, since the address may soon lead to a primary.
+///
+/// A cluster needs no check, because its replicas redirect every request.
 async fn check_role(connection: &Arc<Connection>) -> Result<()> {
     let config = connection.config();
-    if !matches!(config.role(), Role::Any | Role::Primary) || config.is_proxied || !role::is_replica(connection).await?
-    {
+    let needs_check = matches!(config.role(), Role::Any | Role::Primary) && !config.is_proxied;
+    if !needs_check {
+        return Ok(());
+    }
+    if !role::is_replica(connection).await? {
         return Ok(());
     }
     if config.role() == Role::Primary {

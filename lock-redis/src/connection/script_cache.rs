@@ -4,30 +4,35 @@ use std::sync::{PoisonError, RwLock};
 use redis::{ServerErrorKind, Value};
 
 use crate::error::RequestError;
-use crate::script::Script;
+use crate::script::{Script, ScriptForm};
 
-/// The hashes of the eager scripts that have run on one connection.
 #[derive(Default)]
-pub(super) struct ScriptCache(RwLock<Vec<String>>);
+pub(super) struct ScriptCache {
+    /// The hashes of the eager scripts that have run on this connection.
+    loaded: RwLock<Vec<String>>,
+}
 
 impl ScriptCache {
-    /// Runs `script` with `send`, whose argument is whether to send the code.
-    pub(super) async fn evaluate<F>(&self, script: &Script, send: impl Fn(bool) -> F) -> F::Output
+    /// Runs `script` with `send`, and sends it again as code if the server does not know its hash.
+    pub(super) async fn evaluate<F>(&self, script: &Script, send: impl Fn(ScriptForm) -> F) -> F::Output
     where
         F: Future<Output = Result<Value, RequestError>>,
     {
-        let must_load =
-            || script.is_eager && !self.0.read().unwrap_or_else(PoisonError::into_inner).contains(&script.hash);
-        let response = match send(must_load()).await {
+        let form = if self.must_load(script) { ScriptForm::Code } else { ScriptForm::Hash };
+        let response = match send(form).await {
             // The server has restarted, or its cache was flushed. Boxed to keep the future of every request small.
             Err(RequestError::Redis(error)) if error.kind() == ServerErrorKind::NoScript.into() => {
-                Box::pin(send(true)).await
+                Box::pin(send(ScriptForm::Code)).await
             }
             response => response,
         };
-        if response.is_ok() && must_load() {
-            self.0.write().unwrap_or_else(PoisonError::into_inner).push(script.hash.clone());
+        if response.is_ok() && self.must_load(script) {
+            self.loaded.write().unwrap_or_else(PoisonError::into_inner).push(script.hash.clone());
         }
         response
+    }
+
+    fn must_load(&self, script: &Script) -> bool {
+        script.is_eager && !self.loaded.read().unwrap_or_else(PoisonError::into_inner).contains(&script.hash)
     }
 }

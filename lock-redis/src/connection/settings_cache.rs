@@ -2,33 +2,47 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use lock_core::Result;
 use lock_core::internal::lock;
+use lock_core::{Error, Result};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 const MAX_AGE: Duration = Duration::from_secs(5);
 
-/// A cell wakes all its waiters together. Behind an async mutex, each would wait for a turn of the client's thread, and
-/// a busy client would never drain that queue.
 #[derive(Default)]
-pub(crate) struct SettingsCache(Mutex<Arc<OnceCell<Verdict>>>);
+pub(crate) struct SettingsCache {
+    /// A `OnceCell` wakes all its waiters together. Behind an async mutex, each would wait for a turn of the client's
+    /// thread, and a busy client would never drain that queue.
+    cell: Mutex<Arc<OnceCell<Entry>>>,
+}
 
-struct Verdict {
-    result: Result<()>,
+/// The result of checking the settings.
+#[derive(Debug)]
+pub(crate) enum Verdict {
+    Safe,
+    Unsafe(Error),
+}
+
+struct Entry {
+    verdict: Verdict,
     read_at: Instant,
 }
 
 impl SettingsCache {
-    /// Returns a recent verdict, or else that of `check`. A failure to read the settings is not cached.
-    pub(crate) async fn get_or_check(&self, check: impl Future<Output = Result<Result<()>>>) -> Result<()> {
-        let read = || async { check.await.map(|result| Verdict { result, read_at: Instant::now() }) };
-        self.current().get_or_try_init(read).await?.result.clone()
+    /// Fails unless the settings are safe, by a recent verdict or else by that of `check`. A failure to read the
+    /// settings is not cached.
+    pub(crate) async fn get_or_check(&self, check: impl Future<Output = Result<Verdict>>) -> Result<()> {
+        let read = || async { check.await.map(|verdict| Entry { verdict, read_at: Instant::now() }) };
+        let cell = self.current();
+        match &cell.get_or_try_init(read).await?.verdict {
+            Verdict::Safe => Ok(()),
+            Verdict::Unsafe(error) => Err(error.clone()),
+        }
     }
 
-    fn current(&self) -> Arc<OnceCell<Verdict>> {
-        let mut cell = lock(&self.0);
-        if cell.get().is_some_and(|verdict| verdict.read_at.elapsed() >= MAX_AGE) {
+    fn current(&self) -> Arc<OnceCell<Entry>> {
+        let mut cell = lock(&self.cell);
+        if cell.get().is_some_and(|entry| entry.read_at.elapsed() >= MAX_AGE) {
             *cell = Arc::default();
         }
         Arc::clone(&cell)
@@ -53,7 +67,7 @@ mod tests {
         let mut waiter = pin!(cache.get_or_check(pending()));
         assert!(first.as_mut().now_or_never().is_none());
         assert!(waiter.as_mut().now_or_never().is_none());
-        respond.send(Ok(Ok(()))).unwrap();
+        respond.send(Ok(Verdict::Safe)).unwrap();
         first.now_or_never().unwrap().unwrap();
         cache.get_or_check(pending()).now_or_never().unwrap().unwrap();
         waiter.now_or_never().unwrap().unwrap();

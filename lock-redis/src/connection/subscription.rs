@@ -9,13 +9,14 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::Connection;
-use super::pubsub::Received;
+use super::pubsub::{LingeringChannel, Received};
 use crate::error::RequestError;
 
 /// How long a channel stays subscribed without listeners. A waiter for a busy lock soon listens again.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// The same if many channels are left together. Their locks are released first, and the connection may close by then.
+/// Replaces [`LINGER`] if many channels are left together. The releases of their locks then come first, and the
+/// connection may close before it has to unsubscribe.
 const BULK_LINGER: Duration = Duration::from_secs(5);
 
 /// The most `UNSUBSCRIBE` requests in flight. Other requests on the connection wait behind them.
@@ -42,7 +43,7 @@ impl Subscription {
         let subscription = Self { messages, _cleanup: cleanup };
         let mut is_subscribed = channel.is_subscribed.lock().await;
         if !*is_subscribed {
-            connection.set_subscribed(name, true).await?;
+            connection.subscribe(name).await?;
             *is_subscribed = true;
         }
         drop(is_subscribed);
@@ -62,24 +63,27 @@ impl Subscription {
 
 impl Drop for UnsubscribeOnDrop {
     fn drop(&mut self) {
-        if let Some(connection) = self.connection.upgrade()
-            && let Some(channel) = connection.channels().get(&self.channel)
-            && !channel.is_lingering.swap(true, Ordering::SeqCst)
-        {
+        let Some(connection) = self.connection.upgrade() else { return };
+        let Some(channel) = connection.channels().get(&self.channel) else { return };
+        let was_lingering = channel.is_lingering.swap(true, Ordering::SeqCst);
+        if !was_lingering {
+            let name = std::mem::take(&mut self.channel);
             // This fails only if the connection's runtime has shut down.
-            let _ = connection.lingering.send((Instant::now(), std::mem::take(&mut self.channel)));
+            let _ = connection.lingering.send(LingeringChannel { name, left_at: Instant::now() });
         }
     }
 }
 
-/// Unsubscribes from each channel at least [`LINGER`] after a listener has left it. Returns with the connection.
-pub(super) async fn sweep(connection: Weak<Connection>, mut lingering: mpsc::UnboundedReceiver<(Instant, String)>) {
+/// Unsubscribes from each channel at least [`LINGER`] after a listener has left it. Returns when the connection is
+/// dropped.
+pub(super) async fn sweep(connection: Weak<Connection>, mut lingering: mpsc::UnboundedReceiver<LingeringChannel>) {
     let mut batch = Vec::new();
     while lingering.recv_many(&mut batch, SWEEP_SIZE).await > 0 {
         let linger = if batch.len() == SWEEP_SIZE { BULK_LINGER } else { LINGER };
-        sleep_until(batch[batch.len() - 1].0 + linger).await;
+        let newest = &batch[batch.len() - 1];
+        sleep_until(newest.left_at + linger).await;
         let Some(connection) = connection.upgrade() else { return };
-        join_all(batch.drain(..).map(|(_, name)| unsubscribe_if_unused(&connection, name))).await;
+        join_all(batch.drain(..).map(|channel| unsubscribe_if_unused(&connection, channel.name))).await;
     }
 }
 
@@ -94,6 +98,6 @@ async fn unsubscribe_if_unused(connection: &Arc<Connection>, name: String) {
     // Reset before the request: a waiter that relied on the ending subscription would miss a release.
     *is_subscribed = false;
     // Without a response the connection ends, and the subscription with it.
-    let _ = connection.set_subscribed(&name, false).await;
+    let _ = connection.unsubscribe(&name).await;
     connection.channels().remove_if_unused(&name);
 }

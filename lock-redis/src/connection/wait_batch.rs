@@ -16,7 +16,9 @@ pub(crate) struct WaitBatch {
 }
 
 impl WaitBatch {
-    /// Runs `script`. If its result `is_grant`, also waits for the next `WAIT`. The batch's first `wait` sends that.
+    /// Runs `script`. If its result satisfies `is_grant`, also waits for the next `WAIT` to confirm it.
+    ///
+    /// `wait` sends that command. Only the `wait` of the first caller in a batch is run.
     pub(crate) async fn run<T>(
         self: &Arc<Self>,
         script: impl Future<Output = Result<T>>,
@@ -30,7 +32,8 @@ impl WaitBatch {
         }
         let confirmation = self.join(wait);
         drop(access);
-        confirmation.await.map_err(|_| runtime_shut_down())?.map(|()| result)
+        let wait_result = confirmation.await.map_err(|_| runtime_shut_down())?;
+        wait_result.map(|()| result)
     }
 
     fn join(

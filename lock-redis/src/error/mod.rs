@@ -25,11 +25,19 @@ pub(crate) fn classify(error: RedisError) -> Error {
     Error::new(kind, format!("{error}{remedy}")).with_source(error)
 }
 
+/// Returns the error of the client crate that [`classify`] has converted to `error`.
+pub(crate) fn redis_source(error: &Error) -> Option<&RedisError> {
+    std::error::Error::source(error)?.downcast_ref()
+}
+
 /// Returns the error for a response that shows a cluster, if `config` does not expect one.
 pub(crate) fn unexpected_cluster(error: &RedisError, config: &RedisConfig) -> Option<Error> {
     const HASH_TAG: &str = "use a prefix with a hash tag, such as prefix={locks}:";
 
-    let response = ErrorResponse::parse(error).filter(|it| it.shows_a_cluster() && !config.role().is_in_cluster())?;
+    let response = ErrorResponse::parse(error)?;
+    if !response.shows_a_cluster() || config.role().is_in_cluster() {
+        return None;
+    }
     let advice = config.cluster_advice();
     let remedy = match response.code {
         "CROSSSLOT" if config.is_proxied => format!("the proxy leads to a cluster; {HASH_TAG}"),
@@ -51,20 +59,26 @@ pub(crate) fn classify_handshake(error: RedisError, secret: &Secret) -> Error {
             "WRONGPASS: invalid credentials or a disabled user; check the user and the password",
         )
     } else {
-        // The source can contain echoed arguments that the message omits.
-        let error =
-            ErrorResponse::parse(&error).map(ErrorResponse::to_handshake_error).unwrap_or_else(|| classify(error));
+        let error = match ErrorResponse::parse(&error) {
+            // This drops the source, which can contain echoed arguments that the message omits.
+            Some(response) => response.to_handshake_error(),
+            None => classify(error),
+        };
         scrub(error, secret.expose())
     }
 }
 
 /// Returns whether the connection has failed, or its server cannot serve and the host name may lead to a new primary.
 pub(crate) fn needs_new_connection(error: &RedisError, role: Role) -> bool {
+    if error.is_io_error() || error.is_unrecoverable_error() {
+        return true;
+    }
     // Within a cluster, the slots lead to the new primary.
-    let demoted: &[&str] = if role.is_in_cluster() { &[] } else { &["READONLY", "MASTERDOWN", "CLUSTERDOWN"] };
-    error.is_io_error()
-        || error.is_unrecoverable_error()
-        || ErrorResponse::parse(error).is_some_and(|response| demoted.contains(&response.code))
+    if role.is_in_cluster() {
+        return false;
+    }
+    ErrorResponse::parse(error)
+        .is_some_and(|response| matches!(response.code, "READONLY" | "MASTERDOWN" | "CLUSTERDOWN"))
 }
 
 /// Returns an [`ErrorKind::Unexpected`] error for a response that no lock script produces.

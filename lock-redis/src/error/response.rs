@@ -6,15 +6,24 @@ use lock_core::{Error, ErrorKind};
 use redis::RedisError;
 
 /// The kind of an error, and the remedy that its message ends with.
-type Rejection = (ErrorKind, &'static str);
+struct Rejection {
+    kind: ErrorKind,
+    remedy: &'static str,
+}
 
-const CREDENTIALS: Rejection = (ErrorKind::Denied, "; check the user and the password");
-const PERMISSION: Rejection = (ErrorKind::Denied, "; grant the permission in the user's ACL");
+impl Rejection {
+    const fn new(kind: ErrorKind, remedy: &'static str) -> Self {
+        Self { kind, remedy }
+    }
+}
+
+const CREDENTIALS: Rejection = Rejection::new(ErrorKind::Denied, "; check the user and the password");
+const PERMISSION: Rejection = Rejection::new(ErrorKind::Denied, "; grant the permission in the user's ACL");
 const KEY_PERMISSION: Rejection =
-    (ErrorKind::Denied, "; allow the keys of the prefix in the user's ACL, or set prefix=");
+    Rejection::new(ErrorKind::Denied, "; allow the keys of the prefix in the user's ACL, or set prefix=");
 const NOT_IN_SCRIPTS: Rejection =
-    (ErrorKind::Unsupported, "; the server has to allow TIME in scripts, and for lock_delay also INFO");
-const TRANSIENT: Rejection = (ErrorKind::Unavailable, "");
+    Rejection::new(ErrorKind::Unsupported, "; the server has to allow TIME in scripts, and for lock_delay also INFO");
+const TRANSIENT: Rejection = Rejection::new(ErrorKind::Unavailable, "");
 
 const FORBIDDEN_IN_SCRIPT: &str = "not allowed from script";
 
@@ -36,8 +45,12 @@ impl<'a> ErrorResponse<'a> {
             // Redis 6: "ERR Error running script (call to f_HASH): @user_script:1: @user_script: 1: -CODE message".
             let inner = message.rsplit("@user_script").next().unwrap_or_default();
             message = inner.trim_start_matches(|c: char| c.is_ascii_digit() || ": -".contains(c));
-            let has_code = |(word, _): &(&str, &str)| word.bytes().all(|byte| byte.is_ascii_uppercase());
-            (code, message) = message.split_once(' ').filter(has_code).unwrap_or((code, message));
+            if let Some((first_word, rest)) = message.split_once(' ')
+                && first_word.bytes().all(|byte| byte.is_ascii_uppercase())
+            {
+                code = first_word;
+                message = rest;
+            }
         } else if is_from_script {
             // Later versions: "CODE message script: HASH, on @user_script:1."
             message = message.rsplit_once(" script: ").map_or(message, |(message, _)| message);
@@ -80,23 +93,30 @@ impl<'a> ErrorResponse<'a> {
         names_a_key && self.mentions(&["permissions to access", "can't access"])
     }
 
-    /// Returns the remaining time and the cause if `lock_delay.lua` has refused the request.
-    fn lock_delay(self) -> Option<(Duration, &'static str)> {
+    /// Returns an error if `lock_delay.lua` has refused the request.
+    fn lock_delay_error(self) -> Option<Error> {
         if self.code != "LOCKDELAY" {
             return None;
         }
-        let (left, cause) = self.message.split_once(' ')?;
-        Some((Duration::from_millis(left.parse().ok()?), delay_cause(cause == "1")))
+        let (left_ms, is_replication) = self.message.split_once(' ')?;
+        let left = Duration::from_millis(left_ms.parse().ok()?);
+        let cause = delay_cause(is_replication == "1");
+        let message = format!(
+            "lock_delay blocks new grants for another {left:?}, because the server may have lost locks ({cause})"
+        );
+        // The delay protects a possible holder. So the error is lasting: a caller that would not wait for a holder must
+        // not wait for the delay either.
+        Some(Error::new(ErrorKind::Unavailable, message).without_effect().with_retry_after(left).lasting())
     }
 
     /// Converts a response to `HELLO`, `AUTH` or `SELECT`.
     pub(crate) fn to_handshake_error(self) -> Error {
-        let (kind, remedy) = match self.code {
+        let Rejection { kind, remedy } = match self.code {
             // The client crate reports every error of a SELECT as ERR.
             "ERR" if self.mentions(&["no permissions"]) => PERMISSION,
             "ERR" if self.mentions(&["invalid password", "without any password", "no password is set"]) => CREDENTIALS,
             "ERR" if self.mentions(&["DB index", "out of range"]) => {
-                (ErrorKind::InvalidConfig, "; the database does not exist on this server")
+                Rejection::new(ErrorKind::InvalidConfig, "; the database does not exist on this server")
             }
             _ => return self.to_error(),
         };
@@ -104,17 +124,13 @@ impl<'a> ErrorResponse<'a> {
     }
 
     pub(crate) fn to_error(self) -> Error {
-        if let Some((left, cause)) = self.lock_delay() {
-            let message = format!(
-                "lock_delay blocks new grants for another {left:?}, because the server may have lost locks ({cause})"
-            );
-            // It stands for a holder, for which a job without a wait must not wait.
-            return Error::new(ErrorKind::Unavailable, message).without_effect().with_retry_after(left).lasting();
+        if let Some(error) = self.lock_delay_error() {
+            return error;
         }
         let text = self.to_string();
         match self.rejection() {
             // No script fails in one of these ways after it has acquired a lock.
-            Some((kind, remedy)) => Error::new(kind, text + remedy).without_effect(),
+            Some(Rejection { kind, remedy }) => Error::new(kind, text + remedy).without_effect(),
             // A key of a migrating slot has expired, or the cluster has failed, since the server accepted the script.
             None if self.is_from_script && self.mentions(&["non local key", "rehashing", "cluster is down"]) => {
                 Error::new(ErrorKind::Unavailable, text)
@@ -132,35 +148,38 @@ impl<'a> ErrorResponse<'a> {
             "NOPERM" | "ERR" if self.denies_a_key() => KEY_PERMISSION,
             "NOPERM" => PERMISSION,
             // Protected mode.
-            "DENIED" => (ErrorKind::Denied, ""),
-            "WRONGTYPE" => (ErrorKind::Denied, "; delete it, or choose another prefix"),
+            "DENIED" => Rejection::new(ErrorKind::Denied, ""),
+            "WRONGTYPE" => Rejection::new(ErrorKind::Denied, "; delete it, or choose another prefix"),
             "ASK" | "MOVED" => TRANSIENT,
-            "CROSSSLOT" => (ErrorKind::Unsupported, ""),
+            "CROSSSLOT" => Rejection::new(ErrorKind::Unsupported, ""),
             "BUSY" | "CLUSTERDOWN" | "LOADING" | "MASTERDOWN" | "MISCONF" | "NOREPLICAS" | "NOSCRIPT" | "OOM"
             | "TRYAGAIN" => TRANSIENT,
-            "READONLY" => (ErrorKind::Unavailable, "; this request needs the primary"),
-            "NOPROTO" => (ErrorKind::Unsupported, "; the server requires another protocol version"),
+            "READONLY" => Rejection::new(ErrorKind::Unavailable, "; this request needs the primary"),
+            "NOPROTO" => Rejection::new(ErrorKind::Unsupported, "; the server requires another protocol version"),
             // The codes of the lock scripts.
-            "RELEASED" | "NOTOKEN" => (ErrorKind::Unexpected, ""),
-            "NOID" => (ErrorKind::Unsupported, "; this server cannot be used with lock_delay"),
-            "NOTLOCK" => (ErrorKind::Denied, "; to delete it anyway, add delete_foreign=true to the URL"),
-            "TOOLONG" => (ErrorKind::InvalidConfig, ""),
+            "RELEASED" | "NOTOKEN" => Rejection::new(ErrorKind::Unexpected, ""),
+            "NOID" => Rejection::new(ErrorKind::Unsupported, "; this server cannot be used with lock_delay"),
+            "NOTLOCK" => Rejection::new(ErrorKind::Denied, "; to delete it anyway, add delete_foreign=true to the URL"),
+            "TOOLONG" => Rejection::new(ErrorKind::InvalidConfig, ""),
             // Only the start of a message identifies it: a proxy's own error can contain the same words.
             "ERR" if self.starts_with(&["max number of clients"]) => TRANSIENT,
             "ERR" if self.starts_with(&["the user executing the script", "acl failure"]) => PERMISSION,
             "ERR" if self.starts_with(&["this instance has cluster support disabled", "unknown command cluster"]) => {
-                (ErrorKind::InvalidConfig, "; for a server that is not a cluster node, remove +cluster from the URL")
+                Rejection::new(
+                    ErrorKind::InvalidConfig,
+                    "; for a server that is not a cluster node, remove +cluster from the URL",
+                )
             }
-            _ if self.is_unknown_command("eval") || self.is_unknown_command("scan") => (
+            _ if self.is_unknown_command("eval") || self.is_unknown_command("scan") => Rejection::new(
                 ErrorKind::Unsupported,
                 "; for a sentinel, use redis+sentinel://host/SERVICE, and for a proxy, proxy=true",
             ),
             _ if self.is_unknown_command("") || self.starts_with(&["unknown redis command"]) => {
-                (ErrorKind::Unsupported, "")
+                Rejection::new(ErrorKind::Unsupported, "")
             }
-            // Some hosted services forbid more commands there than Redis does.
+            // Some hosted services forbid more commands in scripts than Redis does.
             "ERR" if self.mentions(&[FORBIDDEN_IN_SCRIPT]) => NOT_IN_SCRIPTS,
-            "ERR" if self.starts_with(&["protocol error:"]) => (ErrorKind::Unexpected, ""),
+            "ERR" if self.starts_with(&["protocol error:"]) => Rejection::new(ErrorKind::Unexpected, ""),
             _ => return None,
         })
     }

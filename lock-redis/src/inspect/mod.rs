@@ -31,16 +31,18 @@ pub(crate) async fn grant(connection: &Arc<Connection>, name: &LockName) -> Resu
 
 /// Returns the holders of a lock that was found to be shared, sorted by fencing token.
 pub(crate) async fn holders(connection: &Arc<Connection>, name: &LockName) -> Result<Vec<Holder>> {
-    let keys: [Word<'_>; 2] = [&connection.keys.lock(name), &connection.keys.readers(name)];
-    let response = connection.run(&HOLDERS, &keys, &[], STALL_TIMEOUT).await?;
+    let lock = connection.keys.lock(name);
+    let readers = connection.keys.readers(name);
+    let response = connection.run(&HOLDERS, &[&lock, &readers], &[], STALL_TIMEOUT).await?;
     let rows: Vec<(Vec<u8>, i64, bool)> = redis::from_redis_value_ref(&response).map_err(|_| unexpected(&response))?;
     if rows.is_empty() {
-        connection.require_primary().map_err(|error| connection.explain(error, keys[0]))?;
+        connection.require_primary().map_err(|error| connection.explain(error, &lock))?;
     }
-    let mut holders = Vec::from_iter(rows.into_iter().map(|(value, left, is_reader)| {
-        let holder = StoredGrant::new(value, remaining(left)).holder(name.clone());
-        holder.with_mode(if is_reader { Mode::Shared } else { Mode::Exclusive })
-    }));
+    let mut holders = Vec::with_capacity(rows.len());
+    for (value, left, is_reader) in rows {
+        let mode = if is_reader { Mode::Shared } else { Mode::Exclusive };
+        holders.push(StoredGrant::new(value, remaining(left)).holder(name.clone()).with_mode(mode));
+    }
     holders.sort_by_key(|holder| holder.token);
     Ok(holders)
 }
@@ -79,5 +81,11 @@ async fn grants(connection: &Arc<Connection>, names: &[LockName]) -> Result<Vec<
     // Without SCAN's TYPE, the script has to skip keys of other types.
     let args: &[Word<'_>] = if connection.config().uses_resp2() { &[&"MGET"] } else { &[] };
     let mut response = values(connection.run(&GRANTS, &keys, args, STALL_TIMEOUT).await?)?.into_iter();
-    Ok(names.iter().filter_map(|name| Some((name.clone(), StoredGrant::read(&mut response)?))).collect())
+    let mut held = Vec::new();
+    for name in names {
+        if let Some(stored) = StoredGrant::read(&mut response) {
+            held.push((name.clone(), stored));
+        }
+    }
+    Ok(held)
 }

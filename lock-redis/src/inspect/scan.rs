@@ -1,4 +1,4 @@
-//! Iterates over the string keys of one primary, or fails.
+//! Iterates over the string keys of one primary. A scan fails if the server may have only some of the keys.
 use std::sync::Arc;
 
 use lock_core::internal::Lazy;
@@ -25,12 +25,16 @@ pub(crate) struct Scan<'a> {
 impl<'a> Scan<'a> {
     pub(crate) async fn start(connection: &'a Arc<Connection>, pattern: String) -> Result<Self> {
         let scan = Self { connection, pattern, cursor: Some("0".to_owned()) };
-        scan.check_has_all_keys().await.map(|()| scan)
+        scan.check_has_all_keys().await?;
+        Ok(scan)
     }
 
     /// Returns the keys of the next step, or `None` if the scan is complete.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<Vec<u8>>>> {
-        let Some(cursor) = &self.cursor else { return self.check_has_all_keys().await.map(|()| None) };
+        let Some(cursor) = &self.cursor else {
+            self.check_has_all_keys().await?;
+            return Ok(None);
+        };
         let mut scan = redis::cmd("SCAN");
         scan.arg(cursor).arg("MATCH").arg(&self.pattern).arg("COUNT").arg(STEP);
         // SCAN has had TYPE since Redis 6, like RESP3.
@@ -41,19 +45,20 @@ impl<'a> Scan<'a> {
         let response = response.map_err(|error| self.connection.explain(error, &self.pattern))?;
         report_progress();
         let (cursor, keys): (String, _) = redis::from_redis_value(response).map_err(|error| classify(error.into()))?;
-        self.cursor = Some(cursor).filter(|cursor| cursor != "0");
+        self.cursor = if cursor == "0" { None } else { Some(cursor) };
         Ok(Some(keys))
     }
 
     /// Fails on a replica, and on a cluster node that is used as a single server. A cluster's list has its own check.
-    ///
-    /// The two keys are in different slots, unless the prefix has a hash tag. A node that serves it has all locks.
     async fn check_has_all_keys(&self) -> Result<()> {
         let config = self.connection.config();
         if config.role().is_in_cluster() {
             return Ok(());
         }
-        let [one, other] = ["a", "b"].map(|last| format!("{}\t{last}", config.prefix));
+        // A cluster node rejects these keys, because they are in different slots. If the prefix has a hash tag, they
+        // are in the same slot as all locks, so a node that accepts them has all locks.
+        let one = format!("{}\ta", config.prefix);
+        let other = format!("{}\tb", config.prefix);
         let result = self.connection.run(&CHECK, &[&one, &other], &[], STALL_TIMEOUT).await;
         report_progress();
         let Err(error) = result else { return Ok(()) };

@@ -1,12 +1,13 @@
 //! Reports a running lock delay, and what `lock_delay` does not cover.
 //!
-//! A check never starts the delay: on a spare server, it would be over before that server replaces another.
+//! A check never starts the delay: on a spare server, the delay would expire before that server replaces another.
 use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::Lazy;
 use lock_core::{ErrorKind, Finding, Level, Result};
 
+use super::depth::Depth;
 use super::settings::{FAILOVER_RISK, RESTART_RISK};
 use crate::connection::info::Info;
 use crate::connection::{Connection, STALL_TIMEOUT};
@@ -23,14 +24,14 @@ const OLD_PRIMARY_RISK: &str = "an old primary can keep granting and extending l
     two concurrent holders despite lock_delay";
 
 /// Returns the state of the delay. Without the option, a full check reports whether other clients have it.
-pub(super) async fn state(connection: &Arc<Connection>, is_quick: bool) -> Vec<Finding> {
+pub(super) async fn state(connection: &Arc<Connection>, depth: Depth) -> Vec<Finding> {
     match connection.config().lock_delay {
         Some(delay) => own_delay(connection, delay).await.unwrap_or_else(|error| match error.kind() {
             ErrorKind::Unavailable => vec![Finding::note(CHECK, format!("not checked: {error}"), "")],
             ErrorKind::Denied => vec![Finding::refused(CHECK, error, "lock_delay needs INFO, and access to its keys")],
             _ => vec![Finding::refused(CHECK, error, "")],
         }),
-        None if is_quick => Vec::new(),
+        None if depth == Depth::Quick => Vec::new(),
         None => Vec::from_iter(delay_of_others(connection).await),
     }
 }
@@ -92,7 +93,8 @@ async fn delay_of_others(connection: &Arc<Connection>) -> Option<Finding> {
         return None;
     }
     let key = connection.keys.delay_marker().to_string();
-    connection.query::<Option<Vec<u8>>>(redis::cmd("GET").arg(&key)).await.ok()??;
+    let marker = connection.query::<Option<Vec<u8>>>(redis::cmd("GET").arg(&key)).await;
+    let Ok(Some(_)) = marker else { return None };
     Some(Finding::warning(
         CHECK,
         "other clients have used lock_delay on these locks, and this one does not",
@@ -102,18 +104,20 @@ async fn delay_of_others(connection: &Arc<Connection>) -> Option<Finding> {
 }
 
 /// Corrects the `findings` that assume no delay. A full check also adds the remaining risks.
-pub(super) fn add_coverage(findings: &mut Vec<Finding>, replicas: u32, info: Option<&Info>, is_quick: bool) {
+pub(super) fn add_coverage(findings: &mut Vec<Finding>, replicas: u32, info: Option<&Info>, depth: Depth) {
     for finding in findings.iter_mut() {
         if [RESTART_RISK, FAILOVER_RISK].contains(&finding.consequence.as_str()) {
-            "holders may lose their locks, and lock_delay then blocks new grants".clone_into(&mut finding.consequence);
-        } else if (finding.check, finding.level) == ("replicas", Level::Warning) {
-            OLD_PRIMARY_RISK.clone_into(&mut finding.consequence);
+            finding.consequence = "holders may lose their locks, and lock_delay then blocks new grants".to_owned();
+        } else if finding.check == "replicas" && finding.level == Level::Warning {
+            finding.consequence = OLD_PRIMARY_RISK.to_owned();
         }
     }
-    if is_quick {
+    if depth == Depth::Quick {
         return;
     }
-    if let Some(connected) = info.and_then(Info::connected_replicas).filter(|count| *count > 0 && replicas == 0) {
+
+    let connected = info.and_then(Info::connected_replicas).unwrap_or(0);
+    if connected > 0 && replicas == 0 {
         let remedy = format!("set replicas={connected}, which makes locks unavailable while any server is down");
         findings.push(Finding::warning(CHECK, "no replica has to confirm a grant", OLD_PRIMARY_RISK, remedy));
     }

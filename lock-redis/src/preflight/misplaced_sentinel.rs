@@ -23,12 +23,14 @@ pub(super) async fn check(server: &Dialer) -> Option<Finding> {
         return None;
     }
     let services = role::monitored_services(&connection).await;
-    let (service, peers, choices) = match services.as_slice() {
-        [] => ("SERVICE", Vec::new(), String::new()),
-        [service] => (service.as_str(), peers(&connection, service).await, String::new()),
-        several => ("SERVICE", Vec::new(), format!("; SERVICE is one of {}", several.join(", "))),
+    let suggested_url = match services.as_slice() {
+        [service] => url(config, &peers(&connection, service).await, service),
+        _ => url(config, &[], "SERVICE"),
     };
-    let remedy = format!("use {} and keep the other options{choices}", url(config, &peers, service));
+    let mut remedy = format!("use {suggested_url} and keep the other options");
+    if services.len() > 1 {
+        remedy += &format!("; SERVICE is one of {}", services.join(", "));
+    }
     let error = Error::new(ErrorKind::Unsupported, "the server is a sentinel, which stores no locks");
     Some(Finding::refused("role", error, truncate(&remedy, URL_LIMIT)))
 }
@@ -37,7 +39,13 @@ pub(super) async fn check(server: &Dialer) -> Option<Finding> {
 async fn peers(connection: &Arc<Connection>, service: &str) -> Vec<Address> {
     let listed = connection.query(redis::cmd("SENTINEL").arg("SENTINELS").arg(service)).await;
     let listed: Vec<HashMap<String, String>> = listed.unwrap_or_default();
-    listed.iter().filter_map(|peer| Some((peer.get("ip")?, peer.get("port")?.parse().ok()?).into())).collect()
+    listed.iter().filter_map(peer_address).collect()
+}
+
+fn peer_address(peer: &HashMap<String, String>) -> Option<Address> {
+    let host = peer.get("ip")?;
+    let port = peer.get("port")?.parse().ok()?;
+    Some(Address::from((host, port)))
 }
 
 fn url(config: &RedisConfig, peers: &[Address], service: &str) -> String {
@@ -54,11 +62,13 @@ fn url(config: &RedisConfig, peers: &[Address], service: &str) -> String {
         _ if has_user => ("USER@", "?sentinel_username=USER"),
         _ => ("", ""),
     };
-    let first = match &config.endpoint {
+    let mut hosts = match &config.endpoint {
         Endpoint::Tcp { server, .. } => server.to_string(),
         _ => "HOST".to_owned(),
     };
-    let hosts = [first].into_iter().chain(peers.iter().map(ToString::to_string)).collect::<Vec<_>>().join(",");
+    for peer in peers {
+        hosts += &format!(",{peer}");
+    }
     let database = if config.database == 0 { String::new() } else { format!("/{}", config.database) };
     format!("{scheme}://{userinfo}{hosts}/{service}{database}{options}")
 }

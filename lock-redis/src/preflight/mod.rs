@@ -1,4 +1,5 @@
 //! The preflight checks of one server. Each topology adds its own.
+mod depth;
 mod lock_delay;
 mod misplaced_sentinel;
 mod permissions;
@@ -7,10 +8,11 @@ pub(crate) mod settings;
 use std::error::Error as _;
 use std::sync::Arc;
 
-use lock_core::{Claim, ErrorKind, Finding, Level, LockName, Mode, Result, Weakness};
+use lock_core::{Claim, Error, ErrorKind, Finding, Level, LockName, Mode, Result, Weakness};
 use lock_net::verification_warning;
 use tokio::time::timeout;
 
+pub(crate) use self::depth::Depth;
 use crate::config::Role;
 use crate::connection::Connection;
 use crate::connection::dial::Dialer;
@@ -24,18 +26,21 @@ use crate::protocol::replication::Unconfirmed;
 pub(crate) async fn run(
     connector: &Connector,
     protocol: &Protocol,
-    is_quick: bool,
+    depth: Depth,
     run_trial: impl AsyncFnOnce(&Claim) -> Result<()>,
 ) -> Vec<Finding> {
-    let findings = check_server(connector, protocol, None, is_quick, run_trial).await;
+    let findings = check_server(connector, protocol, None, depth, run_trial).await;
     // To a sentinel, SELECT and EVAL are unknown commands.
-    let is_unsupported = |it: &Finding| it.error.as_ref().is_some_and(|it| it.kind() == ErrorKind::Unsupported);
-    if findings.iter().any(is_unsupported)
+    if findings.iter().any(|finding| has_error_kind(finding, ErrorKind::Unsupported))
         && let Some(refusal) = Box::pin(misplaced_sentinel::check(&connector.dialer)).await
     {
         return vec![refusal];
     }
     findings
+}
+
+pub(crate) fn has_error_kind(finding: &Finding, kind: ErrorKind) -> bool {
+    finding.error.as_ref().is_some_and(|error| error.kind() == kind)
 }
 
 /// Runs the checks. On a cluster node, `slot` is one that it serves.
@@ -46,7 +51,7 @@ pub(crate) async fn check_server(
     connector: &Connector,
     protocol: &Protocol,
     slot: Option<u16>,
-    is_quick: bool,
+    depth: Depth,
     run_trial: impl AsyncFnOnce(&Claim) -> Result<()>,
 ) -> Vec<Finding> {
     let connection = match connector.get().await {
@@ -54,58 +59,53 @@ pub(crate) async fn check_server(
         Err(error) => return vec![Finding::refused("connection", error, "")],
     };
     let config = connection.config();
-    let is_plain = !config.is_proxied && config.replicas == 0 && !config.role().is_in_cluster();
-    if is_quick
-        && is_plain
+    let is_full = depth == Depth::Full;
+    let is_direct = !config.is_proxied;
+    let settings_suffice = is_direct && config.replicas == 0 && !config.role().is_in_cluster();
+    if depth == Depth::Quick
+        && settings_suffice
         && let Some(findings) = check_settings(&connection).await
     {
         return findings;
     }
+
     // A hash tag in the prefix determines the slot.
-    let slot = slot.filter(|_| hash_tag(&config.prefix).is_none());
-    let claim = trial_claim(slot);
-    let unused_name = trial_claim(slot).name;
+    let trial_slot = if hash_tag(&config.prefix).is_some() { None } else { slot };
+    let claim = trial_claim(trial_slot);
+    let unused_name = trial_claim(trial_slot).name;
     let unused_key = connection.keys.lock(&unused_name).to_string();
     let probe_commands = || permissions::commands(&connection, &unused_key);
+    let probe_notification = || permissions::notification(&connection, &unused_key);
     let probe_queue = || permissions::queue(&connection, &protocol.queues, &unused_name);
     let (info, trial, notification, mut commands, queue, addresses, delay) = tokio::join!(
-        async { if config.is_proxied { None } else { Some(connection.info(None).await) } },
+        async { if is_direct { Some(connection.info(None).await) } else { None } },
         run_trial(&claim),
-        async { if is_quick { None } else { Some(permissions::notification(&connection, &unused_key).await) } },
-        async { if is_quick { None } else { Some(probe_commands().await) } },
-        async { if is_quick || config.is_proxied { None } else { Some(probe_queue().await) } },
-        async { if is_quick || config.is_proxied { None } else { check_addresses(&connector.dialer).await } },
-        lock_delay::state(&connection, is_quick),
+        async { if is_full { Some(probe_notification().await) } else { None } },
+        async { if is_full { Some(probe_commands().await) } else { None } },
+        async { if is_full && is_direct { Some(probe_queue().await) } else { None } },
+        async { if is_full && is_direct { check_addresses(&connector.dialer).await } else { None } },
+        lock_delay::state(&connection, depth),
     );
+
     let mut findings = match &info {
         Some(Ok(info)) => settings::findings(info, config),
         Some(Err(error)) => vec![settings::unreadable(error)],
         None => vec![settings::behind_proxy()],
     };
     let info = info.and_then(Result::ok);
-    if config.replicas > 0 || config.role() != Role::Any {
-        // The finding about the replicas states the risk of a failover.
-        for role in findings.iter_mut().filter(|finding| finding.check == "role" && finding.level == Level::Note) {
-            *role = Finding::good("role", role.found.clone());
-        }
-        findings.extend(trial.is_ok().then(|| settings::replica_coverage(config.replicas, info.as_ref())));
-    }
-    // In a cluster, a replica redirects writes whatever its settings are.
-    let has_replicas = info.as_ref().and_then(Info::connected_replicas).is_some_and(|count| count > 0);
-    if !is_quick && has_replicas && !config.role().is_in_cluster() {
-        findings.push(settings::writable_replica(&connection).await);
-    }
+    add_replication(&mut findings, &connection, info.as_ref(), &trial, depth).await;
+
     findings.push(match trial {
         Ok(()) => Finding::good("rights", "a lock was acquired, extended and released"),
-        Err(error) if error.source().is_some_and(<dyn std::error::Error>::is::<Unconfirmed>) => {
-            // Otherwise the test lock stays until it expires.
-            let _ = async { protocol.on(connector.get().await?).release(&claim).await }.await;
-            let is_transient = error.kind() == ErrorKind::Unavailable;
-            let remedy = if is_transient { "check the replicas, or lower replicas=" } else { "replicas= needs WAIT" };
-            Finding::refused("replicas", error, remedy)
+        Err(error) if error.source().is_some_and(|source| source.is::<Unconfirmed>()) => {
+            // The primary has granted the test lock, which would otherwise stay until it expires.
+            if let Ok(current) = connector.get().await {
+                let _ = protocol.on(current).release(&claim).await;
+            }
+            unconfirmed_trial(error)
         }
         // The test lock's name is random, and so is its server behind a proxy.
-        Err(error) if is_quick && config.is_proxied && error.kind() == ErrorKind::Unavailable => {
+        Err(error) if depth == Depth::Quick && config.is_proxied && error.kind() == ErrorKind::Unavailable => {
             let consequence = "the locks on this server are unavailable";
             Finding::warning("rights", error.to_string(), consequence, "check the servers behind the proxy")
         }
@@ -121,6 +121,7 @@ pub(crate) async fn check_server(
             Finding::refused("rights", error, "")
         }
     });
+
     findings.extend(commands.map(permissions::Failures::into_finding));
     findings.extend(notification);
     findings.extend(queue);
@@ -128,16 +129,48 @@ pub(crate) async fn check_server(
     findings.extend(addresses);
     findings.extend(delay);
     if config.lock_delay.is_some() {
-        lock_delay::add_coverage(&mut findings, config.replicas, info.as_ref(), is_quick);
+        lock_delay::add_coverage(&mut findings, config.replicas, info.as_ref(), depth);
     }
     findings
+}
+
+/// Adds the findings about the replicas and about a failover.
+async fn add_replication(
+    findings: &mut Vec<Finding>,
+    connection: &Arc<Connection>,
+    info: Option<&Info>,
+    trial: &Result<()>,
+    depth: Depth,
+) {
+    let config = connection.config();
+    if config.replicas > 0 || config.role() != Role::Any {
+        // The finding about the replicas states the risk of a failover, so the one about the role need not.
+        for role in findings.iter_mut().filter(|finding| finding.check == "role" && finding.level == Level::Note) {
+            *role = Finding::good("role", role.found.clone());
+        }
+        if trial.is_ok() {
+            findings.push(settings::replica_coverage(config.replicas, info));
+        }
+    }
+
+    let has_replicas = info.and_then(Info::connected_replicas).is_some_and(|count| count > 0);
+    // In a cluster, a replica redirects writes whatever its settings are.
+    if depth == Depth::Full && has_replicas && !config.role().is_in_cluster() {
+        findings.push(settings::writable_replica(connection).await);
+    }
+}
+
+fn unconfirmed_trial(error: Error) -> Finding {
+    let is_transient = error.kind() == ErrorKind::Unavailable;
+    let remedy = if is_transient { "check the replicas, or lower replicas=" } else { "replicas= needs WAIT" };
+    Finding::refused("replicas", error, remedy)
 }
 
 /// Checks only what mutual exclusion depends on, in one round trip. Returns `None` unless the server is a primary that
 /// has loaded its data.
 async fn check_settings(connection: &Arc<Connection>) -> Option<Vec<Finding>> {
     let config = connection.config();
-    let (info, delay) = tokio::join!(connection.info(None), lock_delay::state(connection, true));
+    let (info, delay) = tokio::join!(connection.info(None), lock_delay::state(connection, Depth::Quick));
     let info = match info {
         Ok(info) => info,
         Err(error) if error.is_hiccup() && connection.has_ended() => {
@@ -152,24 +185,26 @@ async fn check_settings(connection: &Arc<Connection>) -> Option<Vec<Finding>> {
     findings.extend(verification_warning(config.tls()));
     findings.extend(delay);
     if config.lock_delay.is_some() {
-        lock_delay::add_coverage(&mut findings, config.replicas, Some(&info), true);
+        lock_delay::add_coverage(&mut findings, config.replicas, Some(&info), Depth::Quick);
     }
     Some(findings)
 }
 
 /// Warns if the host name leads to several primaries.
 async fn check_addresses(dialer: &Dialer) -> Option<Finding> {
-    let primaries = timeout(dialer.timeouts.request() / 2, dialer.primaries()).await.ok()?.ok()?;
+    let lookup = timeout(dialer.timeouts.request() / 2, dialer.primaries()).await.ok()?;
+    let primaries = lookup.ok()?;
+    if primaries.len() <= 1 {
+        return None;
+    }
     let addresses = Vec::from_iter(primaries.iter().map(ToString::to_string)).join(", ");
-    (primaries.len() > 1).then(|| {
-        Finding::warning(
-            "addresses",
-            format!("the host name resolves to multiple primaries: {addresses}"),
-            "clients that connect to different primaries can hold the same lock concurrently",
-            "use a host name or address that identifies a single server",
-        )
-        .with_weakness(Weakness::UnsafeFailover)
-    })
+    let warning = Finding::warning(
+        "addresses",
+        format!("the host name resolves to multiple primaries: {addresses}"),
+        "clients that connect to different primaries can hold the same lock concurrently",
+        "use a host name or address that identifies a single server",
+    );
+    Some(warning.with_weakness(Weakness::UnsafeFailover))
 }
 
 /// Checks shared locks with `run_trial`. A failure is only a note, since most users need no shared locks.

@@ -1,60 +1,98 @@
 //! Sends each command separately, to name those that are denied or missing. No probe writes a key.
-use std::error::Error as _;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use lock_core::{Error, ErrorKind, Finding, LockName, Result};
 
 use crate::connection::{Connection, STALL_TIMEOUT};
-use crate::error::RequestError;
 use crate::error::response::ErrorResponse;
+use crate::error::{RequestError, redis_source};
 use crate::queue::Queues;
-
-const NOT_CHECKED: &str = "not checked";
 
 const TIME_IN_SCRIPTS: &str = "TIME in scripts";
 
-/// The cause for commands that the user may send, but not for these keys.
-const KEY_DENIED: &str = "the user's ACL denies the keys";
+/// The length of a script's SHA-1 hash in hexadecimal digits.
+const HASH_DIGITS: usize = 40;
+
+/// A command and its arguments.
+type Probe<'a> = (&'static str, &'a [&'a str]);
+
+/// Why a command has failed.
+#[derive(Debug, PartialEq, Eq)]
+enum Cause {
+    /// The user may send the command, but not for these keys.
+    KeyDenied,
+    Denied,
+    ForbiddenInScripts,
+    Missing,
+    /// The message of an error that says nothing about permissions.
+    NotChecked(String),
+}
+
+impl Cause {
+    fn of(command: &str, error: &Error) -> Self {
+        match error.kind() {
+            ErrorKind::Denied if denies_a_key(error) => Self::KeyDenied,
+            ErrorKind::Denied => Self::Denied,
+            ErrorKind::Unsupported if command == TIME_IN_SCRIPTS => Self::ForbiddenInScripts,
+            ErrorKind::Unsupported => Self::Missing,
+            _ => Self::NotChecked(error.to_string()),
+        }
+    }
+}
+
+/// The commands that have failed with the same cause.
+#[derive(Debug)]
+struct Group {
+    cause: Cause,
+    commands: Vec<&'static str>,
+}
+
+impl Group {
+    fn describe(&self) -> String {
+        let commands = self.commands.join(", ");
+        match &self.cause {
+            Cause::KeyDenied => "the user's ACL denies the keys".to_owned(),
+            Cause::Denied => format!("{commands} denied"),
+            Cause::ForbiddenInScripts => format!("{commands} forbidden"),
+            Cause::Missing => format!("{commands} missing"),
+            Cause::NotChecked(error) => format!("{commands} not checked ({error})"),
+        }
+    }
+}
 
 /// The commands that have failed, grouped by cause.
 #[derive(Debug, Default)]
-pub(crate) struct Failures(Vec<(String, Vec<&'static str>)>);
+pub(crate) struct Failures {
+    groups: Vec<Group>,
+}
 
 impl Failures {
-    fn new(results: impl IntoIterator<Item = (&'static str, Result<()>)>) -> Self {
-        let mut failures = Self::default();
-        for (command, result) in results {
-            let Err(error) = result else { continue };
-            let cause = match error.kind() {
-                ErrorKind::Denied if denies_a_key(&error) => KEY_DENIED.to_owned(),
-                ErrorKind::Denied => "denied".to_owned(),
-                ErrorKind::Unsupported if command == TIME_IN_SCRIPTS => "forbidden".to_owned(),
-                ErrorKind::Unsupported => "missing".to_owned(),
-                _ => format!("{NOT_CHECKED} ({error})"),
-            };
-            match failures.0.iter_mut().find(|(other, _)| *other == cause) {
-                Some((_, commands)) => commands.push(command),
-                None => failures.0.push((cause, vec![command])),
-            }
+    /// Adds `command` if its `result` is an error.
+    fn record(&mut self, command: &'static str, result: Result<()>) {
+        let Err(error) = result else { return };
+        let cause = Cause::of(command, &error);
+        match self.groups.iter_mut().find(|group| group.cause == cause) {
+            Some(group) => group.commands.push(command),
+            None => self.groups.push(Group { cause, commands: vec![command] }),
         }
-        failures
     }
 
+    /// Returns `None` if no command has failed.
     fn describe(&self) -> Option<String> {
-        let groups = self.0.iter().map(|(cause, commands)| match cause.as_str() {
-            KEY_DENIED => cause.clone(),
-            _ => format!("{} {cause}", commands.join(", ")),
-        });
-        groups.reduce(|all, group| format!("{all}; {group}"))
+        if self.groups.is_empty() {
+            return None;
+        }
+        let descriptions: Vec<String> = self.groups.iter().map(Group::describe).collect();
+        Some(descriptions.join("; "))
     }
 
-    /// Returns `remedy` if a command is denied or missing. Other failures say nothing about permissions.
+    /// Returns the remedy for these failures, which is `remedy` if a command is denied or missing.
     fn remedy<'a>(&self, remedy: &'a str) -> &'a str {
-        if self.0.iter().any(|(cause, _)| cause == KEY_DENIED) {
+        if self.groups.iter().any(|group| group.cause == Cause::KeyDenied) {
             return "allow the keys of the prefix in the user's ACL, or set prefix=";
         }
-        let is_rejected = self.0.iter().any(|(cause, _)| !cause.starts_with(NOT_CHECKED));
+        let is_rejected = self.groups.iter().any(|group| !matches!(group.cause, Cause::NotChecked(_)));
         if is_rejected { remedy } else { "resolve the error, and run the check again" }
     }
 
@@ -85,30 +123,36 @@ impl Failures {
 /// Permissions and renamed commands apply equally inside and outside a script, but a hosted service may forbid `TIME`
 /// only there.
 pub(crate) async fn commands(connection: &Arc<Connection>, key: &str) -> Failures {
-    let unknown_hash = "0".repeat(40);
-    let scan = ["0", "MATCH", key, "COUNT", "1", "TYPE", "string"];
-    let probes: [(&'static str, &[&str]); 11] = [
-        ("EVAL", &["return 1", "1", key]),
-        ("EVALSHA", &[&unknown_hash, "1", key]),
-        ("PING", &[]),
+    let unknown_hash = "0".repeat(HASH_DIGITS);
+    let scan_args: &[&str] = if connection.config().uses_resp2() {
+        &["0", "MATCH", key, "COUNT", "1"]
+    } else {
+        &["0", "MATCH", key, "COUNT", "1", "TYPE", "string"]
+    };
+    let sent_to_proxies: &[Probe<'_>] =
+        &[("EVAL", &["return 1", "1", key]), ("EVALSHA", &[&unknown_hash, "1", key]), ("PING", &[])];
+    // Behind a proxy, the client uses these commands only within scripts.
+    let others: &[Probe<'_>] = &[
         ("GET", &[key]),
         ("MGET", &[key]),
         ("SET", &[key, "", "XX", "PX", "1"]),
         ("DEL", &[key]),
         ("PEXPIRE", &[key, "1"]),
         ("PTTL", &[key]),
-        ("SCAN", if connection.config().uses_resp2() { &scan[..5] } else { &scan }),
+        ("SCAN", scan_args),
         ("TIME", &[]),
     ];
-    // A proxy gets only the first three directly. The others run within scripts.
-    let probes = if connection.config().is_proxied { &probes[..3] } else { &probes };
-    let results = join_all(probes.iter().map(|(command, args)| send(connection, command, args))).await;
-    let mut results = Vec::from_iter(probes.iter().map(|(command, _)| *command).zip(results));
-    if results.iter().all(|(_, result)| result.is_ok()) {
-        let time = send(connection, "EVAL", &["return redis.call('TIME')", "1", key]).await;
-        results.push((TIME_IN_SCRIPTS, time));
+    let mut probes = sent_to_proxies.to_vec();
+    if !connection.config().is_proxied {
+        probes.extend(others);
     }
-    Failures::new(results)
+
+    let mut failures = send_all(connection, &probes).await;
+    if failures.groups.is_empty() {
+        let time = send(connection, "EVAL", &["return redis.call('TIME')", "1", key]).await;
+        failures.record(TIME_IN_SCRIPTS, time);
+    }
+    failures
 }
 
 /// Probes the commands that notify waiters of a release.
@@ -118,12 +162,14 @@ pub(crate) async fn notification(connection: &Arc<Connection>, channel: &str) ->
     if connection.config().is_proxied {
         return Finding::note("notification", "waiters poll, because a proxy does not forward SUBSCRIBE", consequence);
     }
-    let subscribe = connection.set_subscribed(channel, true).await;
+    let subscribe = connection.subscribe(channel).await;
     let message = [channel, ""];
-    let (publish, unsubscribe) =
-        tokio::join!(send(connection, "PUBLISH", &message), connection.set_subscribed(channel, false));
-    let results = [("SUBSCRIBE", subscribe), ("PUBLISH", publish), ("UNSUBSCRIBE", unsubscribe)];
-    let failures = Failures::new(results);
+    let (publish, unsubscribe) = tokio::join!(send(connection, "PUBLISH", &message), connection.unsubscribe(channel));
+
+    let mut failures = Failures::default();
+    failures.record("SUBSCRIBE", subscribe);
+    failures.record("PUBLISH", publish);
+    failures.record("UNSUBSCRIBE", unsubscribe);
     match failures.describe() {
         None => Finding::good("notification", "releases can be published to waiters"),
         Some(found) => Finding::warning(
@@ -142,7 +188,7 @@ pub(crate) async fn queue(connection: &Arc<Connection>, queues: &Queues, name: &
     let channels = queues.channels(connection, name);
     let queue = connection.keys.queue(name).to_string();
     let turn = connection.keys.turn(name).to_string();
-    let probes: [(&'static str, &[&str]); 6] = [
+    let probes: [Probe<'_>; 6] = [
         ("ZADD", &[&queue, "XX", "0", ""]),
         ("ZREM", &[&queue, ""]),
         ("ZRANGE", &[&queue, "0", "0"]),
@@ -150,11 +196,11 @@ pub(crate) async fn queue(connection: &Arc<Connection>, queues: &Queues, name: &
         ("DEL", &[&turn]),
         ("PUBLISH", &[&channels.own, ""]),
     ];
-    let subscribe = connection.set_subscribed(&channels.alarm, true).await;
-    let _ = connection.set_subscribed(&channels.alarm, false).await;
-    let results = join_all(probes.iter().map(|(command, args)| send(connection, command, args))).await;
-    let results = probes.iter().map(|(command, _)| *command).zip(results).chain([("SUBSCRIBE", subscribe)]);
-    match Failures::new(results).describe() {
+    let subscribe = connection.subscribe(&channels.alarm).await;
+    let _ = connection.unsubscribe(&channels.alarm).await;
+    let mut failures = send_all(connection, &probes).await;
+    failures.record("SUBSCRIBE", subscribe);
+    match failures.describe() {
         None => Finding::good("queue", "waiters can queue, and a release calls only the next one"),
         Some(found) => Finding::note(
             "queue",
@@ -165,8 +211,16 @@ pub(crate) async fn queue(connection: &Arc<Connection>, queues: &Queues, name: &
 }
 
 fn denies_a_key(error: &Error) -> bool {
-    let source = error.source().and_then(|source| source.downcast_ref());
-    source.and_then(ErrorResponse::parse).is_some_and(ErrorResponse::denies_a_key)
+    redis_source(error).and_then(ErrorResponse::parse).is_some_and(ErrorResponse::denies_a_key)
+}
+
+async fn send_all(connection: &Arc<Connection>, probes: &[Probe<'_>]) -> Failures {
+    let results = join_all(probes.iter().map(|(command, args)| send(connection, command, args))).await;
+    let mut failures = Failures::default();
+    for ((command, _), result) in probes.iter().zip(results) {
+        failures.record(command, result);
+    }
+    failures
 }
 
 async fn send(connection: &Arc<Connection>, command: &str, args: &[&str]) -> Result<()> {

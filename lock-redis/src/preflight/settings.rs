@@ -7,6 +7,7 @@ use lock_core::{Error, ErrorKind, Finding, Result, Weakness};
 use crate::config::RedisConfig;
 use crate::connection::Connection;
 use crate::connection::info::Info;
+use crate::connection::settings_cache::Verdict;
 
 const EVICTION_RISK: &str = "a held lock may be evicted, which allows two concurrent holders";
 pub(super) const RESTART_RISK: &str =
@@ -25,12 +26,12 @@ pub(crate) async fn require_safe(connection: &Arc<Connection>) -> Result<()> {
             Err(error) if error.kind() == ErrorKind::Denied => Vec::new(),
             Err(error) => return Err(error.in_context(endpoint)),
         };
-        let refusal = findings.into_iter().find_map(Finding::into_error);
-        if refusal.as_ref().is_some_and(|error| error.kind() == ErrorKind::Unavailable) {
+        let Some(refusal) = findings.into_iter().find_map(Finding::into_error) else { return Ok(Verdict::Safe) };
+        if refusal.kind() == ErrorKind::Unavailable {
             // The server is a replica, and its host name may resolve to a primary by now.
             connection.end();
         }
-        Ok(refusal.map_or(Ok(()), |error| Err(error.in_context(endpoint))))
+        Ok(Verdict::Unsafe(refusal.in_context(endpoint)))
     };
     connection.settings.get_or_check(check).await
 }
@@ -68,8 +69,9 @@ fn role(info: &Info, config: &RedisConfig) -> Finding {
     }
     match (info.get("role"), info.get("connected_slaves")) {
         (Some("slave"), _) => {
-            let [host, port] = ["master_host", "master_port"].map(|field| info.get(field).unwrap_or("?"));
-            // It may be promoted at any moment.
+            let host = info.get("master_host").unwrap_or("?");
+            let port = info.get("master_port").unwrap_or("?");
+            // The error is transient, because a replica may be promoted at any moment.
             let error = Error::new(ErrorKind::Unavailable, format!("the server is a replica of {host}:{port}"));
             Finding::refused("role", error, "use a primary")
                 .with_consequence("it cannot grant locks, and may lag behind the primary")
@@ -134,8 +136,10 @@ pub(super) async fn writable_replica(connection: &Arc<Connection>) -> Finding {
 /// `WAIT` counts replicas without naming them, and also counts those with priority 0. Only a confirmation from all of
 /// them is certain to include the one that is promoted.
 pub(super) fn replica_coverage(required: u32, info: Option<&Info>) -> Finding {
+    if required == 0 {
+        return Finding::note("replicas", "grants are not confirmed by replicas", FAILOVER_RISK);
+    }
     match info.and_then(Info::connected_replicas) {
-        _ if required == 0 => Finding::note("replicas", "grants are not confirmed by replicas", FAILOVER_RISK),
         None => Finding::note("replicas", "not checked: INFO does not report the replicas", FAILOVER_RISK)
             .with_possible_weakness(Weakness::UnsafeFailover),
         Some(connected) if required < connected => Finding::warning(
@@ -161,51 +165,55 @@ mod tests {
     use super::*;
 
     /// Returns one of the findings for a response to `INFO`.
-    fn found(check: &str, info: &str, is_eviction_allowed: bool) -> Finding {
-        let config = RedisConfig::new("db", 7).with_eviction_allowed(is_eviction_allowed);
-        let findings = findings(&Info(info.replace('\n', "\r\n")), &config);
+    fn found(check: &str, info: &str) -> Finding {
+        found_with(&RedisConfig::new("db", 7), check, info)
+    }
+
+    fn found_with(config: &RedisConfig, check: &str, info: &str) -> Finding {
+        let findings = findings(&Info(info.replace('\n', "\r\n")), config);
         findings.into_iter().find(|finding| finding.check == check).unwrap()
     }
 
     #[test]
     fn a_server_that_evicts_keys_is_refused_unless_that_is_allowed() {
         let evicting = "maxmemory:100\nmaxmemory_policy:volatile-lru\n";
-        let error = found("eviction", evicting, false).into_error().unwrap();
+        let error = found("eviction", evicting).into_error().unwrap();
         assert!(
             error.to_string().contains("volatile-lru") && error.to_string().contains("eviction=allowed"),
             "{error}"
         );
-        assert_eq!(found("eviction", evicting, true).level, Level::Warning);
+        let allowing = RedisConfig::new("db", 7).with_eviction_allowed(true);
+        assert_eq!(found_with(&allowing, "eviction", evicting).level, Level::Warning);
         for harmless in ["maxmemory:0\nmaxmemory_policy:volatile-lru", "maxmemory:1\nmaxmemory_policy:noeviction"] {
-            assert_eq!(found("eviction", harmless, false).level, Level::Good);
+            assert_eq!(found("eviction", harmless).level, Level::Good);
         }
     }
 
     #[test]
     fn a_replica_or_a_cluster_node_is_refused() {
-        assert_eq!(found("role", "role:master\nconnected_slaves:0", false).level, Level::Good);
-        assert_eq!(found("role", "role:master\nconnected_slaves:2", false).level, Level::Note);
-        let replica = found("role", "role:slave\nmaster_host:db\nmaster_port:7", false).into_error().unwrap();
+        assert_eq!(found("role", "role:master\nconnected_slaves:0").level, Level::Good);
+        assert_eq!(found("role", "role:master\nconnected_slaves:2").level, Level::Note);
+        let replica = found("role", "role:slave\nmaster_host:db\nmaster_port:7").into_error().unwrap();
         assert_eq!(replica.kind(), ErrorKind::Unavailable);
         assert!(replica.to_string().contains("db:7"), "{replica}");
-        assert_eq!(found("role", "cluster_enabled:1", false).into_error().unwrap().kind(), ErrorKind::Unsupported);
+        assert_eq!(found("role", "cluster_enabled:1").into_error().unwrap().kind(), ErrorKind::Unsupported);
     }
 
     #[test]
     fn the_version_and_the_persistence_are_reported() {
-        assert_eq!(found("version", "redis_version:7.0.15", false).found, "Redis 7.0.15");
-        assert_eq!(found("version", "redis_version:7.2.4\nvalkey_version:9.1.2", false).found, "Valkey 9.1.2");
-        assert_eq!(found("persistence", "aof_enabled:1", false).level, Level::Good);
-        assert_eq!(found("persistence", "aof_enabled:0", false).level, Level::Note);
+        assert_eq!(found("version", "redis_version:7.0.15").found, "Redis 7.0.15");
+        assert_eq!(found("version", "redis_version:7.2.4\nvalkey_version:9.1.2").found, "Valkey 9.1.2");
+        assert_eq!(found("persistence", "aof_enabled:1").level, Level::Good);
+        assert_eq!(found("persistence", "aof_enabled:0").level, Level::Note);
     }
 
     #[test]
     fn omitted_fields_are_not_reported_as_good() {
         for check in ["version", "role", "persistence"] {
-            assert_eq!(found(check, "", false).level, Level::Note, "{check}");
+            assert_eq!(found(check, "").level, Level::Note, "{check}");
         }
         for info in ["", "maxmemory:100", "maxmemory_policy:volatile-lru"] {
-            assert_eq!(found("eviction", info, false).level, Level::Warning, "{info}");
+            assert_eq!(found("eviction", info).level, Level::Warning, "{info}");
         }
     }
 }

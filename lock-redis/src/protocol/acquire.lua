@@ -16,6 +16,7 @@ if is_own then
     left = math.max(left, ttl)
     redis.call('PEXPIRE', KEYS[1], string.format('%.0f', left))
 elseif #KEYS == 1 then
+    -- An extension has found no grant.
     require_primary(KEYS[1])
     return {}
 elseif is_released and not held then

@@ -12,13 +12,13 @@ use redis::Value;
 
 use crate::config::RedisConfig;
 use crate::connection::{Connection, stall_timeout_for};
-use crate::queue::Queues;
+use crate::queue::{KeyLists, Queues};
 use crate::script::{Script, Word, millis};
 
 /// A script that grants a lock to one claim.
 pub(super) struct GrantScript {
     pub(super) plain: Lazy<Script>,
-    /// The same after `lock_delay.lua`.
+    /// The same script preceded by `lock_delay.lua`, which rejects the request while a delay is running.
     pub(super) delayed: Lazy<Script>,
 }
 
@@ -29,32 +29,46 @@ impl GrantScript {
         queues: &Queues,
         connection: &Arc<Connection>,
         claim: &Claim,
-        keys: [&[Word<'_>]; 2],
+        keys: KeyLists<'_>,
         args: &[Word<'_>],
     ) -> Result<Value> {
         let stall_timeout = stall_timeout_for(claim.ttl);
-        let Some(delay) = connection.config().lock_delay.filter(|_| !claim.is_trial()) else {
-            return queues.run(connection, &self.plain, keys, args, stall_timeout).await;
+        let delay = match connection.config().lock_delay {
+            Some(delay) if !claim.is_trial() => delay,
+            _ => return queues.run(connection, &self.plain, keys, args, stall_timeout).await,
         };
-        let marker = connection.keys.delay_marker();
-        let values = connection.keys.delay_values();
-        let [delay, is_same_run] = arguments(connection, delay);
-        let [with_queue, without] = keys.map(|keys| [keys, &[&marker, &values]].concat());
-        let args = [args, &[&delay, &is_same_run]].concat();
-        let response = queues.run(connection, &self.delayed, [&with_queue, &without], &args, stall_timeout).await?;
+
+        // The keys and the arguments of `lock_delay.lua` come last.
+        let delay_keys: [Word<'_>; 2] = [&connection.keys.delay_marker(), &connection.keys.delay_values()];
+        let all_keys = KeyLists {
+            with_queue: &[keys.with_queue, &delay_keys].concat(),
+            without_queue: &[keys.without_queue, &delay_keys].concat(),
+        };
+        let DelayArguments { delay_ms, is_same_run } = DelayArguments::new(connection, delay);
+        let all_args = [args, &[&delay_ms, &is_same_run]].concat();
+
+        let response = queues.run(connection, &self.delayed, all_keys, &all_args, stall_timeout).await?;
         connection.has_checked_run.store(true, Ordering::Relaxed);
         Ok(response)
     }
 }
 
-/// Returns the arguments of `lock_delay.lua`. Reading the run ID is slow, and a restart closes the connection, so each
-/// connection has it compared only until it has matched.
-pub(super) fn arguments(connection: &Connection, delay: Duration) -> [u128; 2] {
-    [millis(delay), connection.has_checked_run.load(Ordering::Relaxed).into()]
+/// The arguments of `lock_delay.lua`.
+pub(super) struct DelayArguments {
+    pub(super) delay_ms: u128,
+    /// 1 if the script need not compare the server's run ID with the marker, and otherwise 0. Reading the run ID is
+    /// slow, and a restart closes the connection, so one match per connection is enough.
+    pub(super) is_same_run: u8,
 }
 
-/// Returns how long a holder may rely on a grant that has `left` on the server. That can exceed the TTL, after the
-/// server's clock was set back.
+impl DelayArguments {
+    pub(super) fn new(connection: &Connection, delay: Duration) -> Self {
+        Self { delay_ms: millis(delay), is_same_run: connection.has_checked_run.load(Ordering::Relaxed).into() }
+    }
+}
+
+/// Returns how long a holder may rely on a grant whose remaining time on the server is `left`: at most the lock delay.
+/// `left` can exceed the TTL after the server's clock was set back.
 pub(super) fn limit_lease(config: &RedisConfig, left: Duration) -> Duration {
     config.lock_delay.map_or(left, |delay| left.min(delay))
 }

@@ -22,6 +22,7 @@ if #KEYS > 2 and turn then
         open_queue(KEYS[2], KEYS[3], turn).leave(not matches and held, ARGV[3], ARGV[4])
     end)
 end
+-- With the tombstone, there are 2 or 4 keys.
 if #KEYS % 2 == 0 then
     redis.call('SET', KEYS[#KEYS], '', 'PX', ARGV[2])
 end

@@ -16,11 +16,11 @@ use crate::error::RequestError;
 #[error("the write was not confirmed by the replicas")]
 pub(crate) struct Unconfirmed;
 
-/// Runs `script`. With `replicas`, it must use `main.for_grants()`, and a result that `is_grant` is returned only once
-/// they have confirmed it.
+/// Runs `script`. With the option `replicas`, a result that satisfies `is_grant` is returned only once the replicas
+/// have confirmed it, and `script` must send its request on `main.for_grants()`.
 ///
 /// The script must write whenever it grants. Otherwise `WAIT` can succeed although the grant is not replicated.
-pub(crate) async fn confirmed<T>(
+pub(crate) async fn run_confirmed<T>(
     main: &Connection,
     stall_timeout: Duration,
     script: impl Future<Output = Result<T>>,
@@ -31,8 +31,10 @@ pub(crate) async fn confirmed<T>(
     Box::pin(async move {
         let endpoint = &connection.config().endpoint;
         let script = async {
-            let ended = || Err(Error::from(RequestError::Disconnected).without_effect().in_context(endpoint));
-            if connection.has_ended() { ended() } else { script.await }
+            if connection.has_ended() {
+                return Err(Error::from(RequestError::Disconnected).without_effect().in_context(endpoint));
+            }
+            script.await
         };
         connection.wait_batch.run(script, is_grant, wait(Arc::clone(connection), stall_timeout)).await
     })
@@ -44,16 +46,16 @@ async fn wait(connection: Arc<Connection>, stall_timeout: Duration) -> Result<()
     let needed = config.replicas;
     // A request can also be queued behind the previous WAIT. A timeout of 0 would mean forever.
     let limit = config.replica_timeout.min(connection.request_timeout() / 2).max(Duration::from_millis(1));
-    let error =
-        match connection.send(redis::cmd("WAIT").arg(needed).arg(limit.as_millis()), stall_timeout + limit).await {
-            Ok(Value::Int(confirmed)) if confirmed >= needed.into() => return Ok(()),
-            Ok(Value::Int(confirmed)) => Error::new(
-                ErrorKind::Unavailable,
-                format!("only {confirmed} of {needed} required replicas confirmed the lock within {limit:?}"),
-            ),
-            Ok(other) => Error::new(ErrorKind::Unexpected, format!("unexpected response to WAIT: {other:?}")),
-            Err(error) => Error::from(error).in_context("WAIT"),
-        };
+    let response = connection.send(redis::cmd("WAIT").arg(needed).arg(limit.as_millis()), stall_timeout + limit).await;
+    let error = match response {
+        Ok(Value::Int(confirmed)) if confirmed >= needed.into() => return Ok(()),
+        Ok(Value::Int(confirmed)) => Error::new(
+            ErrorKind::Unavailable,
+            format!("only {confirmed} of {needed} required replicas confirmed the lock within {limit:?}"),
+        ),
+        Ok(other) => Error::new(ErrorKind::Unexpected, format!("unexpected response to WAIT: {other:?}")),
+        Err(error) => Error::from(error).in_context("WAIT"),
+    };
     // The scripts have run, whatever has happened to WAIT.
     Err(error.with_possible_effect().with_source(Unconfirmed).in_context(&config.endpoint))
 }

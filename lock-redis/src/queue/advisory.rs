@@ -45,15 +45,20 @@ pub enum QueueState {
     HeldWithWaiters,
 }
 
-/// Creates or renews the claim's entry, which stays until [`leave`]. Unless it `may_subscribe`, it sends nothing for a
-/// lock that this client has not waited for recently. Nor does it if the server has just announced the claim's turn.
+/// Creates or renews the claim's entry, which stays until [`leave`].
+///
+/// No request is sent if the server has just announced the claim's turn. If `may_subscribe` is false, none is sent for
+/// a lock that this client has not waited for recently either.
 pub(crate) async fn enter(
     queues: &Queues,
     connection: &Arc<Connection>,
     claim: &Claim,
     may_subscribe: bool,
 ) -> Option<QueueEntry> {
-    let channels = queues.are_enabled().then(|| queues.channels(connection, &claim.name))?;
+    if !queues.are_enabled() {
+        return None;
+    }
+    let channels = queues.channels(connection, &claim.name);
     let _subscriptions = if may_subscribe { queues.within_turn(channels.subscribe(connection)).await } else { None };
     let received = channels.received(connection)?;
     if let Some(position) = Position::of(claim)
@@ -63,6 +68,7 @@ pub(crate) async fn enter(
         let place = Position { received, ..position }.into();
         return Some(QueueEntry { place, state: QueueState::Announced, retry_after: None });
     }
+
     let args: [Word<'_>; 4] = [&claim.owner, &ticket_of(claim), &millis(claim.ttl), &queues.client];
     let response = run(queues, connection, claim, &args).await?;
     let (ticket, state, check_after, watches_lock, has_alarm): (u64, String, i64, bool, bool) =
@@ -87,7 +93,7 @@ pub(crate) async fn leave(queues: &Queues, connection: &Arc<Connection>, claim: 
 }
 
 async fn run(queues: &Queues, connection: &Arc<Connection>, claim: &Claim, args: &[Word<'_>]) -> Option<Value> {
-    let (name, keys) = (&claim.name, &connection.keys);
-    let keys: [Word<'_>; 3] = [&keys.lock(name), &keys.turn(name), &keys.queue(name)];
+    let name = &claim.name;
+    let keys: [Word<'_>; 3] = [&connection.keys.lock(name), &connection.keys.turn(name), &connection.keys.queue(name)];
     queues.within_turn(connection.run(&SCRIPT, &keys, args, stall_timeout_for(claim.ttl))).await
 }

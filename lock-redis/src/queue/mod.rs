@@ -27,6 +27,13 @@ pub(crate) const ALARM: Duration = Duration::from_millis(220);
 /// How long a client works without the queue after the server has rejected it.
 const SUSPENSION: Duration = Duration::from_secs(60);
 
+/// The two alternatives for the keys of a script that can use the queue.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyLists<'a> {
+    pub(crate) with_queue: &'a [Word<'a>],
+    pub(crate) without_queue: &'a [Word<'a>],
+}
+
 /// One client's use of the queues on one server.
 pub(crate) struct Queues {
     /// Distinguishes this client's channels from those of others.
@@ -51,20 +58,23 @@ impl Queues {
         !self.is_proxied && suspended_until.is_none_or(|until| Instant::now() >= until)
     }
 
-    /// Runs `script` with the first list of keys, or with the second, which omits the queue's, if those are denied.
+    /// Runs `script` with the queue's keys if the queues are enabled. If the server denies that, retries without them.
     pub(crate) async fn run(
         &self,
         connection: &Arc<Connection>,
         script: &Script,
-        [with_queue, without]: [&[Word<'_>]; 2],
+        keys: KeyLists<'_>,
         args: &[Word<'_>],
         stall_timeout: Duration,
     ) -> Result<Value> {
         let has_queue = self.are_enabled();
-        match connection.run(script, if has_queue { with_queue } else { without }, args, stall_timeout).await {
+        let preferred_keys = if has_queue { keys.with_queue } else { keys.without_queue };
+        match connection.run(script, preferred_keys, args, stall_timeout).await {
             Err(error) if has_queue && error.kind() == ErrorKind::Denied => {
                 // Boxed to keep the future of every other request small.
-                Box::pin(connection.run(script, without, args, stall_timeout)).await.inspect(|_| self.suspend())
+                let response = Box::pin(connection.run(script, keys.without_queue, args, stall_timeout)).await?;
+                self.suspend();
+                Ok(response)
             }
             result => result,
         }
@@ -92,11 +102,17 @@ pub(crate) struct WaiterChannels {
     pub(crate) alarm: String,
 }
 
+/// The subscriptions to the [`WaiterChannels`].
+pub(crate) struct WaiterSubscriptions {
+    pub(crate) own: Subscription,
+    pub(crate) alarm: Subscription,
+}
+
 impl WaiterChannels {
-    /// Returns the subscriptions to its own channel and to the alarm.
-    pub(crate) async fn subscribe(&self, connection: &Arc<Connection>) -> Result<[Subscription; 2]> {
-        let [own, alarm] = [&self.own, &self.alarm].map(|channel| Subscription::new(connection, channel));
-        Ok(tokio::try_join!(own, alarm)?.into())
+    pub(crate) async fn subscribe(&self, connection: &Arc<Connection>) -> Result<WaiterSubscriptions> {
+        let (own, alarm) =
+            tokio::try_join!(Subscription::new(connection, &self.own), Subscription::new(connection, &self.alarm))?;
+        Ok(WaiterSubscriptions { own, alarm })
     }
 
     /// Returns the messages so far, or `None` unless both channels are subscribed.
@@ -115,7 +131,7 @@ impl WaiterChannels {
 /// How many messages a waiter's channels have received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MessageCounts {
-    /// Those on its own channel that are not a standby.
+    /// The messages on the waiter's own channel, other than `standby`.
     pub(crate) calls: u64,
     pub(crate) own: u64,
     pub(crate) alarm: u64,
@@ -124,11 +140,14 @@ pub(crate) struct MessageCounts {
 /// The scripts' ticket for a claim whose entry has to be searched for.
 pub(crate) const ANY_TICKET: &str = "any";
 
+/// The scripts' ticket for a claim without an entry.
+pub(crate) const NO_TICKET: &str = "";
+
 /// Returns the claim's ticket as an argument of a script.
 pub(crate) fn ticket_of(claim: &Claim) -> impl Display + Sync + '_ {
     display_fn(|f| match Position::of(claim) {
         Some(position) => position.ticket.fmt(f),
-        None => f.write_str(if claim.unsure { ANY_TICKET } else { "" }),
+        None => f.write_str(if claim.unsure { ANY_TICKET } else { NO_TICKET }),
     })
 }
 
@@ -137,7 +156,7 @@ pub(crate) fn ticket_of(claim: &Claim) -> impl Display + Sync + '_ {
 pub(crate) struct Position {
     /// The score of its entry.
     pub(crate) ticket: u64,
-    /// The messages before its last request. Any later one is for its watch.
+    /// The messages that had arrived before the claim's last request. Its watch handles only later ones.
     pub(crate) received: MessageCounts,
     /// Whether it also has to watch the lock's channel, on which clients without the queue publish a release.
     pub(crate) watches_lock: bool,
@@ -149,8 +168,8 @@ pub(crate) struct Position {
 impl Position {
     pub(crate) fn of(claim: &Claim) -> Option<Self> {
         let text = std::str::from_utf8(claim.place.as_ref()?.as_bytes()).ok()?;
-        let mut numbers = text.split(' ').map(|number| number.parse::<u64>().ok());
-        let mut next = || numbers.next().flatten();
+        let mut fields = text.split(' ');
+        let mut next = || fields.next()?.parse::<u64>().ok();
         Some(Self {
             ticket: next()?,
             received: MessageCounts { calls: next()?, own: next()?, alarm: next()? },
@@ -163,8 +182,8 @@ impl Position {
 
 impl From<Position> for Place {
     fn from(position: Position) -> Self {
-        let Position { ticket, received: MessageCounts { calls, own, alarm }, watches_lock, has_alarm, above } =
-            position;
+        let Position { ticket, received, watches_lock, has_alarm, above } = position;
+        let MessageCounts { calls, own, alarm } = received;
         Self::new(format!("{ticket} {calls} {own} {alarm} {} {} {above}", u8::from(watches_lock), u8::from(has_alarm)))
     }
 }

@@ -15,7 +15,7 @@
 --     It exists as long as there are waiters. Times are in ms.
 -- turn: the value of turn_key
 local function open_queue(turn_key, queue_key, turn)
-    -- A turn's length, and how long one message of the alarm covers new turns. See also TURN and ALARM in queue.rs.
+    -- A turn's length, and how long one message of the alarm covers new turns. See also TURN and ALARM in mod.rs.
     local TURN = 120
     local ALARM_INTERVAL = 80
     -- How long an entry lasts without a request. A waiter sends one at least every 2 s.
@@ -139,9 +139,13 @@ local function open_queue(turn_key, queue_key, turn)
 
     local queue = {}
 
-    -- Handles an acquire request. `client` is '' if the claim may not queue. Returns its ticket or 0. Unless it
-    -- may acquire the lock, also returns the ms until it should check the reservation or -1, and 0 or 1 for whether it
-    -- should watch the lock's channel, and whether the alarm is set. A claim that `stays` keeps its entry and its turn.
+    -- Handles an acquire request. `client` is '' if the claim may not queue. If `stays` is set, a claim that may
+    -- acquire the lock keeps its entry and its turn.
+    --
+    -- Returns the claim's ticket, or 0. If the claim may not acquire the lock, three more values follow:
+    -- - the ms until it should check the reservation, or -1
+    -- - 1 if it should watch the lock's channel, or 0
+    -- - 1 if the alarm is set, or 0
     function queue.request(held, owner, ticket, ttl, client, stays, mode)
         local first = waiter_at(0)
         if client ~= '' and (held or stays or (first and first ~= owner)) then
@@ -162,7 +166,7 @@ local function open_queue(turn_key, queue_key, turn)
             return tonumber(ticket) or 0
         end
         if held and called == owner then
-            -- It has not missed its turn: a client that ignores the queue was faster.
+            -- The waiter has not missed its turn: a client that ignores the queue was faster.
             called = nil
         end
         local position = position_of(owner, held and owner_of(held) ~= called and LISTENERS or 2)

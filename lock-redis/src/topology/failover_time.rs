@@ -14,8 +14,10 @@ const RESYNCHRONIZATION: Duration = Duration::from_secs(6);
 pub(crate) struct Failover {
     /// The time until a replica is promoted.
     pub(crate) promotion: Duration,
-    /// The name and the value of the server's setting from which that time follows.
-    pub(crate) setting: (&'static str, u32),
+    /// The name of the server's setting that determines `promotion`.
+    pub(crate) setting: &'static str,
+    /// The value of that setting, in milliseconds.
+    pub(crate) value: u32,
     /// How many replicas have to confirm an extension.
     pub(crate) required: u32,
     /// How many replicas a primary has at least, if that is known.
@@ -24,8 +26,8 @@ pub(crate) struct Failover {
 
 impl Failover {
     pub(crate) fn finding(&self, ttl: Duration) -> Finding {
-        let Self { promotion, setting: (setting, value), required, replicas } = *self;
-        let duration = promotion + if required > 0 { RESYNCHRONIZATION } else { Duration::ZERO };
+        let Self { promotion, setting, value, required, replicas } = *self;
+        let duration = if required > 0 { promotion + RESYNCHRONIZATION } else { promotion };
         let found = format!("takes up to about {duration:?} ({setting} is {value})");
         if duration > tolerated_outage(ttl) {
             let found = format!("{found}, which is too long for the TTL of {ttl:?}");

@@ -12,6 +12,7 @@ use self::cluster::Cluster;
 use self::sentinel::Sentinels;
 use crate::config::{Endpoint, RedisConfig};
 use crate::connection::dial::Dialer;
+use crate::preflight::Depth;
 use crate::protocol::GrantFilter;
 use crate::server::Server;
 use crate::watch::retry;
@@ -28,9 +29,11 @@ pub(crate) enum Router {
 impl Router {
     pub(crate) fn new(config: RedisConfig) -> Self {
         let dialer = Dialer::new(config);
+        if dialer.config.conflict().is_some() {
+            // Each request then fails, because the dialer reports the conflict.
+            return Self::Single(Server::with_dialer(dialer, None));
+        }
         match dialer.config.endpoint.clone() {
-            // Its dialer reports the conflict.
-            _ if dialer.config.conflict().is_some() => Self::Single(Server::with_dialer(dialer, None)),
             Endpoint::Tcp { .. } | Endpoint::Unix(_) => Self::Single(Server::with_dialer(dialer, None)),
             Endpoint::Sentinel(sentinels) => Self::Sentinel(Sentinels::new(&sentinels, dialer)),
             Endpoint::Cluster { seeds, .. } => Self::Cluster(Cluster::new(seeds, dialer)),
@@ -87,17 +90,17 @@ impl Router {
         }
     }
 
-    /// Checks every primary. Unless it `is_quick`, it also checks the topology, such as the duration of a failover.
+    /// Checks every primary. A full preflight also checks the topology.
     pub(crate) async fn preflight(
         &self,
         ttl: Duration,
-        is_quick: bool,
+        depth: Depth,
         run_trial: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
     ) -> Vec<Finding> {
         match self {
-            Self::Single(server) => server.run_preflight(is_quick, run_trial).await,
-            Self::Sentinel(sentinels) => sentinels.preflight(ttl, is_quick, run_trial).await,
-            Self::Cluster(cluster) => cluster::preflight::findings(&cluster.map, ttl, is_quick, run_trial).await,
+            Self::Single(server) => server.check(depth, run_trial).await,
+            Self::Sentinel(sentinels) => sentinels.preflight(ttl, depth, run_trial).await,
+            Self::Cluster(cluster) => cluster::preflight::findings(&cluster.map, ttl, depth, run_trial).await,
         }
     }
 

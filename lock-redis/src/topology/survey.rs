@@ -19,14 +19,18 @@ const CLOCK_RISK: &str = "a lock that moves to a server whose clock is ahead exp
                           concurrent holders";
 
 /// The result for each server.
-pub(crate) struct Survey(Vec<(Address, Reading)>);
+pub(crate) struct Survey {
+    readings: Vec<(Address, Reading)>,
+}
+
+/// The bounds of a server's time when the survey began, in microseconds.
+struct TimeBounds {
+    earliest: i128,
+    latest: i128,
+}
 
 enum Reading {
-    /// The bounds of the server's time when the survey began, in microseconds.
-    Clock {
-        earliest: i128,
-        latest: i128,
-    },
+    Clock(TimeBounds),
     NoClock,
     Unreachable(Error),
 }
@@ -39,18 +43,18 @@ impl Survey {
             let connection = server.connection().await?;
             let sent = elapsed();
             let Ok(time) = connection.time().await.map(i128::from) else { return Ok(Reading::NoClock) };
-            Ok(Reading::Clock { earliest: time - elapsed(), latest: time - sent })
+            Ok(Reading::Clock(TimeBounds { earliest: time - elapsed(), latest: time - sent }))
         };
         let readings = servers.iter().map(|(address, server)| async {
             let reading = within(limit, server.address(), read(server)).await;
             ((*address).clone(), reading.unwrap_or_else(Reading::Unreachable))
         });
-        Self(join_all(readings).await)
+        Self { readings: join_all(readings).await }
     }
 
-    /// Returns a warning about the topology `found` if a server is unreachable.
+    /// Returns a warning if a server is unreachable. It starts with `found`, which describes the topology.
     pub(crate) fn unreachable(&self, found: &str, Announcer { name, settings }: Announcer) -> Option<Finding> {
-        let error = self.0.iter().find_map(|(_, reading)| match reading {
+        let error = self.readings.iter().find_map(|(_, reading)| match reading {
             Reading::Unreachable(error) => Some(error),
             _ => None,
         })?;
@@ -59,9 +63,9 @@ impl Survey {
             ErrorKind::Denied => "create the same user on every server, and check the certificates".to_owned(),
             _ => format!("check the addresses that {name} announced; behind NAT or port mapping, {settings}"),
         };
-        let error = error.to_string();
+        let message = error.to_string();
         // The rest of the message is the remedy.
-        let cause = error.split("; ").next().unwrap_or_default();
+        let cause = message.split("; ").next().unwrap_or_default();
         Some(Finding::warning(
             "topology",
             format!("{found}; unreachable from this client: {addresses} ({cause})"),
@@ -70,32 +74,34 @@ impl Survey {
         ))
     }
 
-    /// Reports only a difference that the round trips cannot explain.
+    /// Compares the servers' clocks. Reports only a difference that the round trips cannot explain.
     pub(crate) fn clocks(&self, ttl: Duration) -> Finding {
-        let clocks = self.0.iter().filter_map(|(address, reading)| match reading {
-            Reading::Clock { earliest, latest } => Some((address, *earliest, *latest)),
+        let clocks = self.readings.iter().filter_map(|(address, reading)| match reading {
+            Reading::Clock(bounds) => Some((address, bounds)),
             _ => None,
         });
-        let fastest = clocks.clone().max_by_key(|(_, earliest, _)| *earliest);
-        let slowest = clocks.min_by_key(|(_, _, latest)| *latest);
+        let fastest = clocks.clone().max_by_key(|(_, bounds)| bounds.earliest);
+        let slowest = clocks.min_by_key(|(_, bounds)| bounds.latest);
         let tolerance = MAX_SKEW.min(ttl / 10);
-        if let Some(((ahead, earliest, _), (behind, _, latest))) = fastest.zip(slowest)
-            && let Ok(skew) = u64::try_from(earliest - latest).map(Duration::from_micros)
+        if let Some((ahead, ahead_time)) = fastest
+            && let Some((behind, behind_time)) = slowest
+            && let Ok(skew) = u64::try_from(ahead_time.earliest - behind_time.latest).map(Duration::from_micros)
             && skew > tolerance
         {
             let found = format!("the clock of {ahead} is {:.1} s ahead of that of {behind}", skew.as_secs_f64());
             return Finding::warning("clock", found, CLOCK_RISK, "synchronize the servers' clocks")
                 .with_weakness(Weakness::UnsafeFailover);
         }
-        match self.addresses(|reading| !matches!(reading, Reading::Clock { .. })).as_str() {
+        match self.addresses(|reading| !matches!(reading, Reading::Clock(_))).as_str() {
             "" => Finding::good("clock", format!("no clock is more than {tolerance:?} ahead of another")),
             unread => Finding::note("clock", format!("not checked: the clock of {unread}"), CLOCK_RISK),
         }
     }
 
     fn addresses(&self, is_selected: impl Fn(&Reading) -> bool) -> String {
-        let selected = self.0.iter().filter(|(_, reading)| is_selected(reading));
-        truncate(&Vec::from_iter(selected.map(|(address, _)| address.to_string())).join(", "), URL_LIMIT)
+        let selected = self.readings.iter().filter(|(_, reading)| is_selected(reading));
+        let addresses: Vec<String> = selected.map(|(address, _)| address.to_string()).collect();
+        truncate(&addresses.join(", "), URL_LIMIT)
     }
 }
 

@@ -8,20 +8,27 @@ use redis::Value;
 use crate::connection::{Connection, STALL_TIMEOUT};
 use crate::error::unexpected;
 use crate::inspect::scan::Scan;
-use crate::protocol::replication::confirmed;
+use crate::protocol::replication::run_confirmed;
 use crate::script::{Script, Word, script};
 
+/// The script has a single key, so it works through a proxy and while its slot migrates.
 static WATERMARK: Lazy<Script> = script!("../require_primary.lua", "raise.lua");
 
 pub(crate) async fn raise(connection: &Arc<Connection>, name: &LockName, to: u64) -> Result<u64> {
-    match run(connection, name, &[&to], to > 0).await? {
+    let response = if to == 0 {
+        // Raising a watermark to 0 only reads it.
+        connection.run(&WATERMARK, &[&connection.keys.watermark(name)], &[&to], STALL_TIMEOUT).await?
+    } else {
+        write(connection, name, &[&to]).await?
+    };
+    match response {
         Value::BulkString(value) => parse_watermark(name, &value),
         other => Err(unexpected(&other)),
     }
 }
 
 pub(crate) async fn clear(connection: &Arc<Connection>, name: &LockName) -> Result<()> {
-    run(connection, name, &[], true).await.map(drop)
+    write(connection, name, &[]).await.map(drop)
 }
 
 /// Returns the names of this server's watermarks, in any order and possibly repeated.
@@ -34,12 +41,10 @@ pub(crate) async fn list(connection: &Arc<Connection>) -> Result<Vec<LockName>> 
     Ok(names)
 }
 
-/// The script has a single key, so it works through a proxy and while its slot migrates. With `replicas`, a write
-/// returns only once they have confirmed it.
-async fn run(main: &Arc<Connection>, name: &LockName, args: &[Word<'_>], is_write: bool) -> Result<Value> {
+/// Changes a watermark. With the option `replicas`, returns only once the replicas have confirmed the change.
+async fn write(main: &Arc<Connection>, name: &LockName, args: &[Word<'_>]) -> Result<Value> {
     let keys: [Word<'_>; 1] = [&main.keys.watermark(name)];
-    if !is_write {
-        return main.run(&WATERMARK, &keys, args, STALL_TIMEOUT).await;
-    }
-    confirmed(main, STALL_TIMEOUT, main.for_grants().run(&WATERMARK, &keys, args, STALL_TIMEOUT), |_| true).await
+    let script = main.for_grants().run(&WATERMARK, &keys, args, STALL_TIMEOUT);
+    let needs_confirmation = |_: &Value| true;
+    run_confirmed(main, STALL_TIMEOUT, script, needs_confirmation).await
 }

@@ -21,8 +21,10 @@ use crate::error::runtime_shut_down;
 const MAX_SIZE: usize = 64;
 
 /// The batches of one server that have not been sent yet.
-#[derive(Default)]
-pub(crate) struct Batches(Arc<Mutex<HashMap<Group, Weak<Batch>>>>);
+#[derive(Clone, Default)]
+pub(crate) struct Batches {
+    open: Arc<Mutex<HashMap<Group, Weak<Batch>>>>,
+}
 
 /// What the claims of a batch have in common.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -37,9 +39,14 @@ type Outcome = Result<Option<u64>>;
 
 struct Batch {
     connection: Arc<Connection>,
-    members: Mutex<Vec<(Claim, oneshot::Sender<Outcome>)>>,
+    members: Mutex<Vec<Member>>,
     /// The longest [timeout](CallScope::min_timeout) of a member.
     min_timeout: Mutex<Duration>,
+}
+
+struct Member {
+    claim: Claim,
+    sender: oneshot::Sender<Outcome>,
 }
 
 impl Batches {
@@ -50,9 +57,10 @@ impl Batches {
         outcome.map_err(|error| connection.in_context(error, &connection.keys.lock(&claim.name)))
     }
 
-    /// Returns `None` if the connection is idle, so that a lone request is not delayed.
+    /// Adds `claim` to the open batch of `group`, or to a new one. Returns `None` if there is no batch and the
+    /// connection is idle, so that a lone request is not delayed.
     fn join(&self, connection: &Arc<Connection>, group: Group, claim: &Claim) -> Option<oneshot::Receiver<Outcome>> {
-        let mut open = lock(&self.0);
+        let mut open = lock(&self.open);
         let batch = match open.get(&group).and_then(Weak::upgrade) {
             // `WAIT` confirms only what was sent on the caller's own connection.
             Some(batch) if Arc::ptr_eq(&batch.connection, connection) => batch,
@@ -65,15 +73,16 @@ impl Batches {
                 });
                 open.insert(group, Arc::downgrade(&batch));
                 // In a task, since the other members depend on it even if this caller is cancelled.
-                tokio::spawn(Self(Arc::clone(&self.0)).flush(Arc::clone(&batch), group));
+                tokio::spawn(self.clone().flush(Arc::clone(&batch), group));
                 batch
             }
         };
+
         let (sender, outcome) = oneshot::channel();
         let mut min_timeout = lock(&batch.min_timeout);
         *min_timeout = CallScope::min_timeout().max(*min_timeout);
         let mut members = lock(&batch.members);
-        members.push((claim.clone(), sender));
+        members.push(Member { claim: claim.clone(), sender });
         if members.len() == MAX_SIZE {
             open.remove(&group);
         }
@@ -89,25 +98,33 @@ impl Batches {
             previous = size;
             size = lock(&batch.members).len();
         }
-        let (claims, senders): (Vec<_>, Vec<_>) = self.close(&batch, group).into_iter().unzip();
+
+        let members = self.close(&batch, group);
+        let (claims, senders): (Vec<_>, Vec<_>) =
+            members.into_iter().map(|member| (member.claim, member.sender)).unzip();
         let scope = CallScope::with_min_timeout(*lock(&batch.min_timeout));
-        let results = match claims.len() {
-            1 => Ok(Vec::new()),
-            _ => scope.run(scripts::run(&batch.connection, group.operation, group.has_queue, &claims)).await,
+        let results = if claims.len() == 1 {
+            // Without a result, the claim is sent alone.
+            Ok(Vec::new())
+        } else {
+            scope.run(scripts::run(&batch.connection, group.operation, group.has_queue, &claims)).await
         };
+
         for (index, sender) in senders.into_iter().enumerate() {
-            let _ = sender.send(match &results {
+            let outcome = match &results {
+                // The result is 0 for a claim that the script has not handled.
                 Ok(results) => Ok(results.get(index).copied().filter(|result| *result > 0)),
                 Err(error) if error.had_no_effect() => Ok(None),
                 Err(error) => Err(error.clone()),
-            });
+            };
+            let _ = sender.send(outcome);
         }
     }
 
-    /// Returns the members of `batch`, which accepts no more.
-    fn close(&self, batch: &Arc<Batch>, group: Group) -> Vec<(Claim, oneshot::Sender<Outcome>)> {
-        let mut open = lock(&self.0);
-        if open.get(&group).is_some_and(|open| open.as_ptr() == Arc::as_ptr(batch)) {
+    /// Stops further claims from joining `batch`, and returns its members.
+    fn close(&self, batch: &Arc<Batch>, group: Group) -> Vec<Member> {
+        let mut open = lock(&self.open);
+        if open.get(&group).is_some_and(|current| current.as_ptr() == Arc::as_ptr(batch)) {
             open.remove(&group);
         }
         std::mem::take(&mut lock(&batch.members))

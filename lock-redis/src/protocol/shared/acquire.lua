@@ -15,7 +15,7 @@ elseif is_released then
 end
 local can_join = readers.can_join()
 if can_join and intent then
-    -- In the queue, it would keep the lock reserved against that writer.
+    -- The reader leaves the queue, where it would keep the lock reserved against the writer with the intent.
     if turn then
         pcall(function()
             open_queue(KEYS[6], KEYS[7], turn).leave(held, owner, ticket)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::Lazy;
-use lock_core::{Attempt, Claim, Place, Result};
+use lock_core::{Claim, Place, Result};
 
 use crate::connection::{Connection, stall_timeout_for};
 use crate::keys::TOMBSTONE_TTL;
@@ -23,41 +23,37 @@ pub(crate) fn has_intent(claim: &Claim) -> bool {
     claim.place.as_ref().is_some_and(|place| place.as_bytes() == PLACE)
 }
 
-/// Sets the claim's intent if it `is_needed`, and otherwise deletes it. Returns `attempt` with the right place.
-pub(crate) async fn update(
-    connection: &Arc<Connection>,
-    claim: &Claim,
-    attempt: Attempt,
-    is_needed: bool,
-) -> Result<Attempt> {
-    match attempt {
-        Attempt::Contended(contention) if is_needed => {
-            set(connection, claim).await?;
-            Ok(Attempt::Contended(contention.with_place(Place::new(PLACE))))
-        }
-        attempt => delete(connection, claim).await.map(|()| attempt),
-    }
+/// Returns the place that marks a claim for [`has_intent`].
+pub(crate) fn place() -> Place {
+    Place::new(PLACE)
 }
 
-/// Sets or renews the claim's intent, unless another writer has one.
+/// Sets or renews the claim's intent, unless another writer has one or the claim has a tombstone.
 pub(crate) async fn set(connection: &Arc<Connection>, claim: &Claim) -> Result<()> {
-    send(connection, claim, true, &[&claim.owner, &millis(claim.ttl.min(LIFETIME))]).await
+    let lock = connection.keys.lock(&claim.name);
+    let intent = connection.keys.intent(&claim.name);
+    let tombstone = connection.keys.tombstone(&claim.name, claim.owner);
+    let lifetime = millis(claim.ttl.min(LIFETIME));
+    send(connection, claim, &[&lock, &intent, &tombstone], &[&claim.owner, &lifetime]).await
 }
 
 pub(crate) async fn delete(connection: &Arc<Connection>, claim: &Claim) -> Result<()> {
-    send(connection, claim, false, &[&claim.owner]).await
+    let lock = connection.keys.lock(&claim.name);
+    let intent = connection.keys.intent(&claim.name);
+    send(connection, claim, &[&lock, &intent], &[&claim.owner]).await
 }
 
 /// Deletes the claim's intent, and rejects all further requests to set it.
 pub(crate) async fn delete_with_tombstone(connection: &Arc<Connection>, claim: &Claim) -> Result<()> {
-    send(connection, claim, true, &[&claim.owner, &"", &millis(TOMBSTONE_TTL)]).await
+    let lock = connection.keys.lock(&claim.name);
+    let intent = connection.keys.intent(&claim.name);
+    let tombstone = connection.keys.tombstone(&claim.name, claim.owner);
+    let no_lifetime = "";
+    send(connection, claim, &[&lock, &intent, &tombstone], &[&claim.owner, &no_lifetime, &millis(TOMBSTONE_TTL)]).await
 }
 
-/// A rejection is ignored: mutual exclusion does not depend on an intent, and it expires soon.
-async fn send(connection: &Arc<Connection>, claim: &Claim, uses_tombstone: bool, args: &[Word<'_>]) -> Result<()> {
-    let (name, keys) = (&claim.name, &connection.keys);
-    let all: [Word<'_>; 3] = [&keys.lock(name), &keys.intent(name), &keys.tombstone(name, claim.owner)];
-    let keys = if uses_tombstone { &all } else { &all[..2] };
+/// Runs the script, and ignores a rejection: an intent expires soon, and mutual exclusion does not depend on it.
+async fn send(connection: &Arc<Connection>, claim: &Claim, keys: &[Word<'_>], args: &[Word<'_>]) -> Result<()> {
     match connection.run(&INTENT, keys, args, stall_timeout_for(claim.ttl)).await {
         Err(error) if !error.had_no_effect() => Err(error),
         _ => Ok(()),

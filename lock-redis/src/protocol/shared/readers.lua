@@ -47,7 +47,7 @@ local function open_readers(lock_key, readers_key, held)
     end
 
     local skew, has_many = 0, false
-    -- Only a cluster migrates keys, and there this one always has a hash tag.
+    -- Only a cluster migrates keys, and there readers_key always has a hash tag.
     if is_shared and readers_key:find('{', 1, true) then
         skew, has_many = measure_skew()
     end
@@ -140,7 +140,7 @@ local function open_readers(lock_key, readers_key, held)
     -- Removes the owner and all expired entries. Returns whether the owner had a grant, and whether the lock was freed.
     function readers.remove(owner)
         if not is_shared then
-            -- A force-release has left it, if it exists.
+            -- A force-release may have left the hash behind.
             redis.call('DEL', readers_key)
             return false, false
         end
@@ -162,7 +162,7 @@ local function open_readers(lock_key, readers_key, held)
             return false, false
         elseif longest == 0 then
             redis.call('DEL', lock_key)
-            -- HDEL may have deleted it. While the slot migrates, any command for a missing key fails.
+            -- HDEL may have deleted the hash. While the slot migrates, any command for a missing key fails.
             redis.pcall('DEL', readers_key)
             return had_grant, true
         end

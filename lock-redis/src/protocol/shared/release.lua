@@ -18,6 +18,7 @@ if #KEYS > 3 and turn and (is_freed or ARGV[2] ~= '') then
         open_queue(KEYS[3], KEYS[4], turn).leave(not is_freed and held, ARGV[1], ARGV[2])
     end)
 end
+-- With the tombstone, there are 3 or 5 keys.
 if #KEYS % 2 == 1 then
     redis.call('SET', KEYS[#KEYS], '', 'PX', ARGV[3])
 end

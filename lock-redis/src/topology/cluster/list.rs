@@ -10,8 +10,15 @@ use lock_core::{Error, ErrorKind, Result};
 
 use super::node::Node;
 use super::slot_map::SlotMap;
-use crate::hash_slot::common;
+use crate::hash_slot::intersection;
 use crate::server::Server;
+
+/// The result of scanning one primary.
+struct NodeScan<T> {
+    /// The slots that the node has served throughout the scan.
+    served: Vec<RangeInclusive<u16>>,
+    found: Vec<T>,
+}
 
 /// Returns what `list` finds on each primary, in any order and possibly repeated.
 pub(crate) async fn on_primaries<T>(
@@ -24,34 +31,40 @@ pub(crate) async fn on_primaries<T>(
     }
     let primaries = map.primaries(&ranges);
     let slots = map.used_slots();
-    let scans = try_join_all(primaries.iter().map(|(node, _)| scan(node, &slots, list))).await?;
-    if let Some(slot) = map.missing_slot(scans.iter().flat_map(|(served, _)| served)) {
+    let scans = try_join_all(primaries.iter().map(|primary| scan(&primary.node, &slots, list))).await?;
+    if let Some(slot) = map.missing_slot(scans.iter().flat_map(|scan| &scan.served)) {
         return Err(incomplete(&format!("slot {slot} has moved")).in_context(&map.dialer.config.endpoint));
     }
-    Ok(scans.into_iter().flat_map(|(_, found)| found).collect())
+    Ok(scans.into_iter().flat_map(|scan| scan.found).collect())
 }
 
-/// Returns the slots that `node` has served throughout the scan, and what was found in them.
 async fn scan<T>(
     node: &Node,
     slots: &RangeInclusive<u16>,
     list: impl AsyncFnOnce(&Server) -> Result<Vec<T>>,
-) -> Result<(Vec<RangeInclusive<u16>>, Vec<T>)> {
-    let served = async || {
-        let own = node.own_slots().await?;
-        let reason = match own.migrating.iter().find(|slot| slots.contains(slot)) {
-            Some(slot) => format!("slot {slot} is migrating"),
-            // It would still respond to SCAN.
-            None if own.is_isolated => "the node cannot reach a majority of the primaries".to_owned(),
-            None => return Ok(own.served),
-        };
-        Err(incomplete(&reason).in_context(node.server.address()))
-    };
-    let before = served().await?;
+) -> Result<NodeScan<T>> {
+    let before = served_slots(node, slots).await?;
     let found = list(&node.server).await?;
-    let after = served().await?;
-    let kept = before.iter().flat_map(|old| after.iter().filter_map(|new| common(old, new)));
-    Ok((kept.collect(), found))
+    let after = served_slots(node, slots).await?;
+
+    let mut served = Vec::new();
+    for old in &before {
+        served.extend(after.iter().filter_map(|new| intersection(old, new)));
+    }
+    Ok(NodeScan { served, found })
+}
+
+/// Returns the slots that `node` serves. Fails if it may lack keys of the `used` slots.
+async fn served_slots(node: &Node, used: &RangeInclusive<u16>) -> Result<Vec<RangeInclusive<u16>>> {
+    let own = node.own_slots().await?;
+    if let Some(slot) = own.migrating.iter().find(|slot| used.contains(slot)) {
+        return Err(incomplete(&format!("slot {slot} is migrating")).in_context(node.server.address()));
+    }
+    // An isolated node would still respond to SCAN.
+    if own.is_isolated {
+        return Err(incomplete("the node cannot reach a majority of the primaries").in_context(node.server.address()));
+    }
+    Ok(own.served)
 }
 
 fn incomplete(reason: &str) -> Error {

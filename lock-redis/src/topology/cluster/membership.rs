@@ -1,7 +1,8 @@
 //! Recognizes the nodes of one cluster, whatever their addresses are.
 //!
 //! A cluster has no ID, and an address can be reused by a node of another one. Node IDs are random, so a node is in the
-//! cluster if it reports a known one. Its own proves little: it keeps that when it is moved to another cluster.
+//! cluster if it reports a known ID. A node's own ID proves little, because the node keeps it when it is moved to
+//! another cluster.
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::sync::Arc;
@@ -14,29 +15,40 @@ use crate::connection::Connection;
 
 /// The IDs and addresses of a cluster's primaries and replicas. Without any, the cluster is not known yet.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Members(Arc<BTreeMap<String, Address>>);
+pub(super) struct Members {
+    by_id: Arc<BTreeMap<String, Address>>,
+}
 
 impl Members {
     pub(super) fn of(ranges: &[SlotRange]) -> Self {
-        let nodes = ranges.iter().flat_map(|range| range.node_ids.iter().cloned().zip(range.addresses().cloned()));
-        Self(Arc::new(nodes.collect()))
+        let mut by_id = BTreeMap::new();
+        for range in ranges {
+            for (id, address) in range.node_ids.iter().zip(range.addresses()) {
+                by_id.insert(id.clone(), address.clone());
+            }
+        }
+        Self { by_id: Arc::new(by_id) }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.by_id.is_empty()
     }
 
     pub(super) fn addresses(&self) -> impl Iterator<Item = &Address> {
-        self.0.values()
+        self.by_id.values()
     }
 
+    /// Returns whether `ranges` lists any of these nodes.
     pub(super) fn is_in(&self, ranges: &[SlotRange]) -> bool {
-        ranges.iter().flat_map(|range| &range.node_ids).any(|id| self.0.contains_key(id))
+        ranges.iter().flat_map(|range| &range.node_ids).any(|id| self.by_id.contains_key(id))
     }
 
     /// Returns whether the node at `address` is in this cluster if it reports `id`.
     fn is_proof(&self, id: &str, address: &Address) -> bool {
-        self.0.get(id).is_some_and(|known| known != address || self.addresses().all(|other| other == address))
+        let Some(known_address) = self.by_id.get(id) else { return false };
+        let is_id_of_another_node = known_address != address;
+        // A node's own ID counts only if no other node is known.
+        is_id_of_another_node || self.addresses().all(|member| member == address)
     }
 
     /// Returns the slots as the node at `address` knows them, or fails if it is not in this cluster.
@@ -56,7 +68,8 @@ impl Members {
         if self.is_empty() || ranges.iter().flat_map(|range| &range.node_ids).any(|id| self.is_proof(id, address)) {
             return Ok(ranges);
         }
-        // This also lists a failed primary, and one that has given up its slots.
+
+        // CLUSTER NODES also lists a failed primary, and one that has given up its slots.
         let nodes: String = connection.query(redis::cmd("CLUSTER").arg("NODES")).await.unwrap_or_default();
         if nodes.lines().filter_map(|line| line.split(' ').next()).any(|id| self.is_proof(id, address)) {
             return Ok(ranges);
@@ -75,5 +88,5 @@ pub(super) fn other_cluster(message: impl Into<String>) -> Error {
 }
 
 pub(super) fn is_other_cluster(error: &Error) -> bool {
-    error.source().is_some_and(<dyn std::error::Error>::is::<OtherCluster>)
+    error.source().is_some_and(|source| source.is::<OtherCluster>())
 }

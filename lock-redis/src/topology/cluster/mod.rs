@@ -34,6 +34,23 @@ pub(crate) struct Cluster {
     pub(super) map: Arc<SlotMap>,
 }
 
+/// Where a request is sent.
+struct Route {
+    node: Arc<Node>,
+    /// Whether the node is importing the slot, and does not own it yet.
+    is_importing: bool,
+}
+
+impl Route {
+    fn to_owner(node: Arc<Node>) -> Self {
+        Self { node, is_importing: false }
+    }
+
+    fn server(&self) -> &Server {
+        if self.is_importing { &self.node.importer } else { &self.node.server }
+    }
+}
+
 impl Cluster {
     pub(crate) fn new(seeds: Vec<Address>, dialer: Dialer) -> Self {
         Self { map: Arc::new(SlotMap::new(seeds, dialer)) }
@@ -41,35 +58,31 @@ impl Cluster {
 
     /// Runs `request` on the primary that has the keys of `name`.
     ///
-    /// It goes to another node only if the previous one certainly did not run it. The rare steps are boxed, to keep the
-    /// future small.
+    /// The request goes to another node only if the previous one certainly did not run it. The rare steps are boxed, to
+    /// keep the future small.
     pub(crate) async fn on_server_of<T>(
         &self,
         name: &LockName,
         request: impl AsyncFnOnce(&Server) -> Result<T> + Copy,
     ) -> Result<T> {
         let slot = slot_of(&self.map.dialer.config.prefix, name.as_str());
-        let mut node = match self.map.owner(slot) {
+        let owner = match self.map.owner(slot) {
             Some(owner) => owner,
             None => Box::pin(self.discover(slot)).await?,
         };
-        let mut is_importing = false;
-        let mut attempts = 1..;
+        let mut route = Route::to_owner(owner);
+        let mut attempts = 0;
         loop {
-            let server = if is_importing { &node.importer } else { &node.server };
-            let error = match node.run(server, request).await {
-                // The owner of the slot is in its lock delay.
-                Err(error) if error.retry_after().is_some() => return Err(error),
-                Err(error) if error.kind() == ErrorKind::Unavailable && !responses::is_try_again(&error) => error,
-                // The server that has rejected the connection may have been given the address of a removed node.
-                Err(error) if error.had_no_effect() && server.needs_connection() => error,
+            attempts += 1;
+            let error = match route.node.run(route.server(), request).await {
+                Err(error) if may_be_misrouted(&error, route.server()) => error,
                 result => return result,
             };
-            if !error.had_no_effect() || attempts.next() == Some(ATTEMPTS) {
+            if !error.had_no_effect() || attempts == ATTEMPTS {
                 self.map.begin_refresh();
                 return Err(error);
             }
-            (node, is_importing) = Box::pin(self.next_node(slot, &node, is_importing, error)).await?;
+            route = Box::pin(self.next_route(slot, &route, error)).await?;
         }
     }
 
@@ -105,22 +118,38 @@ impl Cluster {
         self.map.owner(slot).ok_or_else(|| self.map.unserved(slot))
     }
 
-    /// Returns where to send a request that `node` has not run, and whether that node is importing the slot.
-    async fn next_node(&self, slot: u16, node: &Node, is_importing: bool, error: Error) -> Result<(Arc<Node>, bool)> {
-        match Redirect::parse(&error, &node.address) {
-            Some(Redirect::Ask(address)) => Ok((self.map.node(&address), true)),
+    /// Returns where to resend a request that the `failed` route has not run, or `error` if there is no other route.
+    async fn next_route(&self, slot: u16, failed: &Route, error: Error) -> Result<Route> {
+        match Redirect::parse(&error, &failed.node.address) {
+            Some(Redirect::Ask(address)) => Ok(Route { node: self.map.node(&address), is_importing: true }),
             Some(Redirect::Moved(address)) => {
                 let owner = self.map.node(&address);
                 self.map.set_owner(slot, &owner);
                 // Other slots have probably moved too.
                 self.map.begin_refresh();
-                Ok((owner, false))
+                Ok(Route::to_owner(owner))
             }
-            None if is_importing => Err(error),
+            None if failed.is_importing => Err(error),
             None => {
                 let _ = timeout(REFRESH_TIMEOUT, self.map.refresh()).await;
-                self.map.owner(slot).filter(|owner| !std::ptr::eq(&**owner, node)).map(|it| (it, false)).ok_or(error)
+                match self.map.owner(slot) {
+                    Some(owner) if !Arc::ptr_eq(&owner, &failed.node) => Ok(Route::to_owner(owner)),
+                    _ => Err(error),
+                }
             }
         }
     }
+}
+
+/// Returns whether `error` may mean that another node than `server` serves the request's slot.
+fn may_be_misrouted(error: &Error, server: &Server) -> bool {
+    if error.retry_after().is_some() {
+        // The owner of the slot is in its lock delay.
+        return false;
+    }
+    if error.kind() == ErrorKind::Unavailable && !responses::is_try_again(error) {
+        return true;
+    }
+    // A server that has rejected the connection may have been given the address of a removed node.
+    error.had_no_effect() && server.needs_connection()
 }

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::membership::Members;
 use super::responses::{OwnSlots, SlotRange};
 use crate::config::Role;
-use crate::connection::dial::{Announcer, Dialer};
+use crate::connection::dial::{Announcer, Dialer, FailoverCheck};
 use crate::connection::reconnect::IdentityCheck;
 use crate::server::Server;
 
@@ -32,7 +32,7 @@ pub(super) struct Node {
     pub(super) importer: Server,
     /// The cluster that each new connection must lead to.
     cluster: Arc<Mutex<Members>>,
-    /// When the last request was sent that it has served.
+    /// When the last successful request was sent.
     last_served: Mutex<BootTime>,
     /// Lets concurrent requests to an idle node share one check.
     idle_check: tokio::sync::Mutex<()>,
@@ -49,14 +49,17 @@ impl Node {
     ) -> Self {
         let cluster = Arc::default();
         let is_replaced = Arc::new(AtomicBool::new(false));
-        let flag = Arc::clone(&is_replaced);
-        let mut dialers = [Role::Node, Role::Importer].map(|role| dialer.for_server(address.clone(), role));
-        dialers[0].failover_check =
-            Some(Box::new(move || Box::pin(wait_for_failover(Arc::clone(&flag), refresh.clone()))));
-        let [server, importer] = dialers.map(|mut dialer| {
-            dialer.announcer = (!is_seed).then_some(ANNOUNCER);
-            Server::with_dialer(dialer, Some(identity_check(Arc::clone(&cluster), address.clone())))
-        });
+        let mut node_dialer = dialer.for_server(address.clone(), Role::Node);
+        let mut importer_dialer = dialer.for_server(address.clone(), Role::Importer);
+        node_dialer.failover_check = Some(failover_check(Arc::clone(&is_replaced), refresh));
+        if !is_seed {
+            node_dialer.announcer = Some(ANNOUNCER);
+            importer_dialer.announcer = Some(ANNOUNCER);
+        }
+
+        let check = identity_check(Arc::clone(&cluster), address.clone());
+        let server = Server::with_dialer(node_dialer, Some(Arc::clone(&check)));
+        let importer = Server::with_dialer(importer_dialer, Some(check));
         let last_served = Mutex::new(Clock::system().now());
         Self { address, server, importer, cluster, last_served, idle_check: tokio::sync::Mutex::default(), is_replaced }
     }
@@ -68,14 +71,16 @@ impl Node {
         if self.is_idle(now) && !server.needs_connection() {
             Box::pin(self.check_after_idling(now)).await.map_err(Error::without_effect)?;
         }
-        request(server).await.inspect(|_| self.record_service(now))
+        let response = request(server).await?;
+        self.record_success(now);
+        Ok(response)
     }
 
     async fn check_after_idling(&self, now: BootTime) -> Result<()> {
-        let _turn = self.idle_check.lock().await;
+        let _guard = self.idle_check.lock().await;
         if self.is_idle(now) {
             self.slot_ranges().await?;
-            self.record_service(now);
+            self.record_success(now);
         }
         Ok(())
     }
@@ -84,7 +89,7 @@ impl Node {
         now.since(*lock(&self.last_served)) > IDLE_TIME
     }
 
-    fn record_service(&self, sent: BootTime) {
+    fn record_success(&self, sent: BootTime) {
         let mut last = lock(&self.last_served);
         *last = sent.max(*last);
     }
@@ -99,7 +104,9 @@ impl Node {
     pub(super) fn mark_replaced(&self) {
         self.is_replaced.store(true, Ordering::Relaxed);
         for server in [&self.server, &self.importer] {
-            server.connector.current().inspect(|connection| connection.end());
+            if let Some(connection) = server.connector.current() {
+                connection.end();
+            }
         }
     }
 
@@ -136,6 +143,10 @@ fn identity_check(cluster: Arc<Mutex<Members>>, address: Address) -> IdentityChe
             if members.is_empty() { Ok(()) } else { members.read_slots(&connection, &address).await.map(drop) }
         })
     })
+}
+
+fn failover_check(is_replaced: Arc<AtomicBool>, refresh: impl Fn() + Clone + Send + Sync + 'static) -> FailoverCheck {
+    Box::new(move || Box::pin(wait_for_failover(Arc::clone(&is_replaced), refresh.clone())))
 }
 
 async fn wait_for_failover(is_replaced: Arc<AtomicBool>, refresh: impl Fn()) {

@@ -12,9 +12,9 @@ use tokio::time::sleep;
 use super::membership::is_other_cluster;
 use super::node::{ANNOUNCER, Node};
 use super::responses::{SlotRange, is_try_again, nodes_without_slots};
-use super::slot_map::{SlotMap, distinct};
+use super::slot_map::{Primary, SlotMap, distinct};
 use crate::error::RequestError;
-use crate::preflight::check_server;
+use crate::preflight::{Depth, check_server, has_error_kind};
 use crate::server::Server;
 use crate::topology::failover_time::{self, Failover};
 use crate::topology::survey::{Survey, within};
@@ -27,52 +27,42 @@ const ELECTION: Duration = Duration::from_secs(3);
 
 const NODE_TIMEOUT: &str = "cluster-node-timeout";
 
+/// Checks each primary. A full preflight also checks the topology.
+///
 /// A quick preflight only warns about unavailable primaries if another one passes, so that its locks remain usable.
 pub(crate) async fn findings(
     map: &Arc<SlotMap>,
     ttl: Duration,
-    is_quick: bool,
+    depth: Depth,
     run_trial: impl AsyncFnOnce(&Claim) -> Result<()> + Copy,
 ) -> Vec<Finding> {
     let ranges = match map.refresh().await {
         Ok(ranges) => ranges,
-        Err(error) if is_other_cluster(&error) && !is_quick => return vec![mixed_seeds(&error)],
+        Err(error) if is_other_cluster(&error) && depth == Depth::Full => return vec![mixed_seeds(&error)],
         Err(error) => return vec![Finding::refused("connection", error, "")],
     };
     report_progress();
+
     let primaries = map.primaries(&ranges);
     let unserved = map.missing_slot(ranges.iter().map(|range| &range.slots)).map(|slot| map.unserved(slot));
     let limit = map.dialer.timeouts.request() / 2;
-    let grace = if is_quick { QUICK_GRACE.min(limit) } else { limit };
+    let grace = if depth == Depth::Quick { QUICK_GRACE.min(limit) } else { limit };
     let has_passed = &watch::Sender::new(false);
-    let checks = primaries.iter().map(|(node, slot)| async move {
-        // One unresponsive primary must not use up the client's timeout.
-        let is_late = async {
-            let _ = has_passed.subscribe().wait_for(|has_passed| *has_passed).await;
-            sleep(grace).await;
-        };
-        let Server { connector, protocol, .. } = &node.server;
-        let mut findings = tokio::select! {
-            findings = check_server(connector, protocol, Some(*slot), is_quick, run_trial) => findings,
-            () = is_late => vec![Finding::refused("connection", RequestError::Timeout(grace).into(), "")],
-        };
-        report_progress();
-        for finding in findings.iter_mut().filter(|finding| finding.error.as_ref().is_some_and(is_try_again)) {
-            let found = format!("not checked: slot {slot} is migrating");
-            *finding = Finding::note(finding.check, found, "the locks in this slot cannot be acquired meanwhile");
+    let checks = primaries.iter().map(|primary| check_primary(primary, depth, run_trial, has_passed, grace));
+    let check_topology = async {
+        match depth {
+            Depth::Quick => Vec::new(),
+            Depth::Full => topology(map, &ranges, ttl, limit).await,
         }
-        if findings.iter().all(|finding| finding.level != Level::Refused) {
-            has_passed.send_replace(true);
-        }
-        findings
-    });
-    let topology = async { if is_quick { Vec::new() } else { topology(map, &ranges, ttl, limit).await } };
-    let (mut findings, checks) = tokio::join!(topology, join_all(checks));
-    findings.extend(unserved.map(|error| Finding::refused("slots", error, "assign every slot to a primary")));
-    findings.extend(merge(primaries.iter().map(|(node, _)| &node.address).zip(checks)));
-    if is_quick && *has_passed.borrow() {
-        let is_outage = |it: &&mut Finding| it.error.as_ref().is_some_and(|it| it.kind() == ErrorKind::Unavailable);
-        for finding in findings.iter_mut().filter(is_outage) {
+    };
+    let (mut findings, per_primary) = tokio::join!(check_topology, join_all(checks));
+
+    if let Some(error) = unserved {
+        findings.push(Finding::refused("slots", error, "assign every slot to a primary"));
+    }
+    findings.extend(merge(&primaries, per_primary));
+    if depth == Depth::Quick && *has_passed.borrow() {
+        for finding in findings.iter_mut().filter(|finding| has_error_kind(finding, ErrorKind::Unavailable)) {
             let consequence = "the locks in these slots are unavailable, and their server was not checked";
             *finding = Finding::warning(finding.check, &finding.found, consequence, "run lockctl doctor");
         }
@@ -80,19 +70,51 @@ pub(crate) async fn findings(
     findings
 }
 
-/// Reports equal findings once, with the primaries that they apply to.
-fn merge<'a>(primaries: impl ExactSizeIterator<Item = (&'a Address, Vec<Finding>)>) -> Vec<Finding> {
-    let count = primaries.len();
-    let mut merged = Vec::<(Vec<String>, Finding)>::new();
-    for (address, findings) in primaries {
-        for finding in findings {
-            match merged.iter_mut().find(|(_, other)| (other.check, &other.found) == (finding.check, &finding.found)) {
-                Some((addresses, _)) => addresses.push(address.to_string()),
-                None => merged.push((vec![address.to_string()], finding)),
-            }
-        }
+/// Checks one primary, and sets `has_passed` if it passes. Once any primary has passed, the check times out after
+/// `grace`, so that an unresponsive primary does not use up the client's timeout.
+async fn check_primary(
+    primary: &Primary,
+    depth: Depth,
+    run_trial: impl AsyncFnOnce(&Claim) -> Result<()>,
+    has_passed: &watch::Sender<bool>,
+    grace: Duration,
+) -> Vec<Finding> {
+    let grace_expired = async {
+        let _ = has_passed.subscribe().wait_for(|has_passed| *has_passed).await;
+        sleep(grace).await;
+    };
+    let Server { connector, protocol, .. } = &primary.node.server;
+    let slot = primary.last_slot;
+    let mut findings = tokio::select! {
+        findings = check_server(connector, protocol, Some(slot), depth, run_trial) => findings,
+        () = grace_expired => vec![Finding::refused("connection", RequestError::Timeout(grace).into(), "")],
+    };
+    report_progress();
+
+    for finding in findings.iter_mut().filter(|finding| finding.error.as_ref().is_some_and(is_try_again)) {
+        let found = format!("not checked: slot {slot} is migrating");
+        *finding = Finding::note(finding.check, found, "the locks in this slot cannot be acquired meanwhile");
     }
-    let label = |(addresses, mut finding): (Vec<String>, Finding)| {
+    if findings.iter().all(|finding| finding.level != Level::Refused) {
+        has_passed.send_replace(true);
+    }
+    findings
+}
+
+/// A finding, and the primaries that it applies to.
+struct MergedFinding {
+    finding: Finding,
+    addresses: Vec<String>,
+}
+
+impl MergedFinding {
+    fn matches(&self, other: &Finding) -> bool {
+        self.finding.check == other.check && self.finding.found == other.found
+    }
+
+    /// Prefixes the finding with its primaries, unless it already names them. The cluster has `count` primaries.
+    fn into_labelled(self, count: usize) -> Finding {
+        let Self { mut finding, addresses } = self;
         let label =
             if addresses.len() == count && count > 1 { format!("all {count} primaries") } else { list(&addresses) };
         if !finding.found.contains(&label) {
@@ -100,12 +122,26 @@ fn merge<'a>(primaries: impl ExactSizeIterator<Item = (&'a Address, Vec<Finding>
             finding.error = finding.error.map(|error| error.in_context(label));
         }
         finding
-    };
-    merged.into_iter().map(label).collect()
+    }
+}
+
+/// Reports equal findings once, with the primaries that they apply to.
+fn merge(primaries: &[Primary], per_primary: Vec<Vec<Finding>>) -> Vec<Finding> {
+    let mut merged = Vec::<MergedFinding>::new();
+    for (primary, findings) in primaries.iter().zip(per_primary) {
+        for finding in findings {
+            let address = primary.node.address.to_string();
+            match merged.iter_mut().find(|entry| entry.matches(&finding)) {
+                Some(entry) => entry.addresses.push(address),
+                None => merged.push(MergedFinding { finding, addresses: vec![address] }),
+            }
+        }
+    }
+    merged.into_iter().map(|entry| entry.into_labelled(primaries.len())).collect()
 }
 
 async fn topology(map: &Arc<SlotMap>, ranges: &[SlotRange], ttl: Duration, limit: Duration) -> Vec<Finding> {
-    let primaries = Vec::from_iter(map.primaries(ranges).into_iter().map(|(node, _)| node));
+    let primaries = Vec::from_iter(map.primaries(ranges).into_iter().map(|primary| primary.node));
     let (seeds, survey, counts, resharding, node_timeout) = tokio::join!(
         seeds(map, limit),
         survey(map, ranges, limit),
@@ -115,23 +151,36 @@ async fn topology(map: &Arc<SlotMap>, ranges: &[SlotRange], ttl: Duration, limit
     );
     let shards = shards(&primaries, &counts);
     let shards = survey.unreachable(&shards.found, ANNOUNCER).unwrap_or(shards);
-    let failover = failover(node_timeout, map.dialer.config.replicas, counts.into_iter().flatten().min(), ttl);
+    let fewest_replicas = counts.into_iter().flatten().min();
+    let failover = failover(node_timeout, map.dialer.config.replicas, fewest_replicas, ttl);
     vec![seeds, shards, survey.clocks(ttl), resharding, failover]
 }
 
 /// Surveys every node that has not failed, since resharding or a failover can give it locks.
 async fn survey(map: &Arc<SlotMap>, ranges: &[SlotRange], limit: Duration) -> Survey {
-    let primaries = Vec::from_iter(distinct(ranges.iter().map(|range| &range.primary)).iter().map(|it| map.node(it)));
-    let lists = primaries
-        .iter()
-        .map(|node| Box::pin(within(limit, node.server.address(), node.query::<String>(&["CLUSTER", "NODES"]))));
-    let unlisted = select_ok(lists).await.map(|(nodes, _)| nodes_without_slots(&nodes, ranges)).unwrap_or_default();
+    let unlisted = unlisted_nodes(map, ranges, limit).await;
     report_progress();
+
     let listed = ranges.iter().flat_map(SlotRange::addresses);
-    let nodes = Vec::from_iter(distinct(listed.chain(&unlisted)).iter().map(|address| map.node(address)));
-    let survey = Survey::run(&Vec::from_iter(nodes.iter().map(|node| (&node.address, &node.server))), limit).await;
+    let addresses = distinct(listed.chain(&unlisted));
+    let nodes: Vec<_> = addresses.iter().map(|address| map.node(address)).collect();
+    let servers: Vec<_> = nodes.iter().map(|node| (&node.address, &node.server)).collect();
+    let survey = Survey::run(&servers, limit).await;
     report_progress();
     survey
+}
+
+/// Returns the working nodes that `ranges` omits, according to the first primary that responds.
+async fn unlisted_nodes(map: &Arc<SlotMap>, ranges: &[SlotRange], limit: Duration) -> Vec<Address> {
+    let addresses = distinct(ranges.iter().map(|range| &range.primary));
+    let primaries: Vec<_> = addresses.iter().map(|address| map.node(address)).collect();
+    let queries = primaries
+        .iter()
+        .map(|node| Box::pin(within(limit, node.server.address(), node.query::<String>(&["CLUSTER", "NODES"]))));
+    match select_ok(queries).await {
+        Ok((response, _other_queries)) => nodes_without_slots(&response, ranges),
+        Err(_) => Vec::new(),
+    }
 }
 
 async fn seeds(map: &Arc<SlotMap>, limit: Duration) -> Finding {
@@ -160,11 +209,15 @@ async fn count_replicas(primary: &Node, limit: Duration) -> Option<u32> {
     within(limit, primary.server.address(), read).await.ok()?.connected_replicas()
 }
 
-/// `counts` are the numbers of the primaries' replicas.
+/// Lists the primaries, and notes those without a replica. `counts` has each primary's number of replicas.
 fn shards(primaries: &[Arc<Node>], counts: &[Option<u32>]) -> Finding {
     let all = Vec::from_iter(primaries.iter().map(|node| node.address.to_string()));
-    let alone =
-        Vec::from_iter(all.iter().zip(counts).filter(|(_, count)| **count == Some(0)).map(|(it, _)| it.clone()));
+    let mut alone = Vec::new();
+    for (address, count) in all.iter().zip(counts) {
+        if *count == Some(0) {
+            alone.push(address.clone());
+        }
+    }
     let found = format!("the locks are on {}", list(&all));
     if alone.is_empty() {
         return Finding::good("topology", found);
@@ -181,7 +234,9 @@ async fn resharding(primaries: &[Arc<Node>], limit: Duration) -> Finding {
         Ok(node.own_slots().await?.migrating)
     };
     let results = join_all(primaries.iter().map(|node| within(limit, node.server.address(), check(node)))).await;
-    match results.into_iter().collect::<Result<Vec<_>>>().map(|slots| slots.concat()).as_deref() {
+    let per_primary: Result<Vec<Vec<u16>>> = results.into_iter().collect();
+    let migrating = per_primary.map(|slots| slots.concat());
+    match migrating.as_deref() {
         Ok([]) => Finding::good("resharding", "no slot is migrating"),
         Ok([slot, ..]) => Finding::warning(
             "resharding",
@@ -212,7 +267,7 @@ fn failover(node_timeout: Option<u32>, required: u32, replicas: Option<u32>, ttl
     };
     // A node may be pinged only half a timeout after its last response.
     let promotion = Duration::from_millis(millis.into()) * 3 / 2 + ELECTION;
-    Failover { promotion, setting: (NODE_TIMEOUT, millis), required, replicas }.finding(ttl)
+    Failover { promotion, setting: NODE_TIMEOUT, value: millis, required, replicas }.finding(ttl)
 }
 
 fn list(addresses: &[String]) -> String {

@@ -4,11 +4,13 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use lock_core::{Address, Error, ErrorKind, Result};
-use redis::{RedisError, Value};
+use redis::Value;
 
+use crate::error::redis_source;
 use crate::hash_slot::SLOTS;
 
-/// In a line of `CLUSTER NODES`.
+/// The positions of fields in a line of `CLUSTER NODES`.
+const FLAGS_FIELD: usize = 2;
 const FIRST_SLOT_FIELD: usize = 8;
 
 /// Consecutive slots and their servers.
@@ -16,9 +18,9 @@ const FIRST_SLOT_FIELD: usize = 8;
 pub(super) struct SlotRange {
     pub(super) slots: RangeInclusive<u16>,
     pub(super) primary: Address,
-    /// Those that have not failed, and have replicated something.
+    /// The replicas that have not failed, and have replicated something.
     pub(super) replicas: Vec<Address>,
-    /// Those of the [`addresses`](Self::addresses).
+    /// The ID of each of the [`addresses`](Self::addresses), in the same order.
     pub(super) node_ids: Vec<String>,
 }
 
@@ -35,30 +37,51 @@ pub(super) fn slot_ranges(response: &[Vec<Value>], responder: &Address) -> Resul
     let mut ranges = Vec::new();
     for entry in response {
         let [first, last, primary, replicas @ ..] = &entry[..] else { return Err(invalid()) };
-        let (first, last) = number(first).zip(number(last)).filter(|(_, last)| *last < SLOTS).ok_or_else(invalid)?;
-        if let Some((primary, primary_id)) = node(primary, responder) {
-            let (replicas, mut node_ids): (_, Vec<_>) = replicas.iter().filter_map(|it| node(it, responder)).unzip();
-            node_ids.insert(0, primary_id);
-            ranges.push(SlotRange { slots: first..=last, primary, replicas, node_ids });
+        let first = number(first).ok_or_else(invalid)?;
+        let last = number(last).filter(|last| *last < SLOTS).ok_or_else(invalid)?;
+        let Some(primary) = ListedNode::parse(primary, responder) else { continue };
+
+        let mut range = SlotRange {
+            slots: first..=last,
+            primary: primary.address,
+            replicas: Vec::new(),
+            node_ids: vec![primary.id],
+        };
+        for replica in replicas.iter().filter_map(|replica| ListedNode::parse(replica, responder)) {
+            range.replicas.push(replica.address);
+            range.node_ids.push(replica.id);
         }
+        ranges.push(range);
     }
     Ok(ranges)
 }
 
-/// Returns a node's address and ID.
-fn node(node: &Value, responder: &Address) -> Option<(Address, String)> {
-    let [host, port, rest @ ..] = node.as_sequence()? else { return None };
-    let port = number(port)?;
-    // A node that should announce a host name, but has none, still has an IP address in its metadata.
-    let ip = || redis::from_redis_value_ref::<HashMap<String, String>>(rest.get(1)?).ok()?.remove("ip");
-    let address = address(&text(host), port, responder).or_else(|| address(&ip()?, port, responder))?;
-    Some((address, rest.first().map(text).unwrap_or_default()))
+/// A node in the response to `CLUSTER SLOTS`.
+struct ListedNode {
+    address: Address,
+    id: String,
+}
+
+impl ListedNode {
+    /// Parses a host and a port, which may be followed by an ID and metadata.
+    fn parse(node: &Value, responder: &Address) -> Option<Self> {
+        let mut fields = node.as_sequence()?.iter();
+        let host = text(fields.next()?);
+        let port = number(fields.next()?)?;
+        let id = fields.next().map(text).unwrap_or_default();
+        if let Some(address) = address(&host, port, responder) {
+            return Some(Self { address, id });
+        }
+        // A node that should announce a host name, but has none, still has an IP address in its metadata.
+        let metadata: HashMap<String, String> = redis::from_redis_value_ref(fields.next()?).ok()?;
+        Some(Self { address: address(metadata.get("ip")?, port, responder)?, id })
+    }
 }
 
 /// An empty host is that of the responding node, as behind a load balancer. `?` is a host name that was not announced.
 fn address(host: &str, port: u16, responder: &Address) -> Option<Address> {
     let host = if host.is_empty() { &responder.host } else { host };
-    (host != "?" && port != 0).then(|| (host, port).into())
+    if host == "?" || port == 0 { None } else { Some(Address::from((host, port))) }
 }
 
 fn number(value: &Value) -> Option<u16> {
@@ -80,10 +103,11 @@ pub(super) enum Redirect {
 
 impl Redirect {
     pub(super) fn parse(error: &Error, responder: &Address) -> Option<Self> {
-        let response = response(error)?;
+        let response = redis_source(error)?;
         let target = || {
+            let (_slot, endpoint) = response.detail()?.split_once(' ')?;
             // An IPv6 address has no brackets here.
-            let (host, port) = response.detail()?.split_once(' ')?.1.rsplit_once(':')?;
+            let (host, port) = endpoint.rsplit_once(':')?;
             address(host.trim_matches(['[', ']']), port.parse().ok()?, responder)
         };
         match response.code()? {
@@ -96,11 +120,7 @@ impl Redirect {
 
 /// Returns whether a request was rejected because its slot is migrating, and neither node has all of its keys.
 pub(super) fn is_try_again(error: &Error) -> bool {
-    response(error).is_some_and(|response| response.code() == Some("TRYAGAIN"))
-}
-
-fn response(error: &Error) -> Option<&RedisError> {
-    std::error::Error::source(error)?.downcast_ref()
+    redis_source(error).is_some_and(|response| response.code() == Some("TRYAGAIN"))
 }
 
 /// Returns the working nodes in a response to `CLUSTER NODES` that `ranges` omits: empty primaries and new replicas.
@@ -112,8 +132,14 @@ pub(super) fn nodes_without_slots(response: &str, ranges: &[SlotRange]) -> Vec<A
         let is_listed = ranges.iter().flat_map(|range| &range.node_ids).any(|listed| listed == id);
         let is_working = !flags.split(',').any(|flag| matches!(flag, "fail" | "handshake" | "noaddr"));
         let (ip, port) = endpoint.split('@').next()?.rsplit_once(':')?;
-        let name = endpoint.split(',').nth(1).filter(|name| uses_host_names && !name.is_empty());
-        (is_working && !is_listed && !ip.is_empty()).then_some((name.unwrap_or(ip), port.parse().ok()?).into())
+        if is_listed || !is_working || ip.is_empty() {
+            return None;
+        }
+        let host = match endpoint.split(',').nth(1) {
+            Some(host_name) if uses_host_names && !host_name.is_empty() => host_name,
+            _ => ip,
+        };
+        Some(Address::from((host, port.parse().ok()?)))
     };
     response.lines().filter_map(parse).collect()
 }
@@ -131,14 +157,16 @@ pub(super) struct OwnSlots {
 impl OwnSlots {
     /// Parses the response to `CLUSTER NODES`.
     pub(super) fn parse(response: &str) -> Option<Self> {
-        let nodes = Vec::from_iter(response.lines().map(|line| Vec::from_iter(line.split_whitespace())));
+        let nodes: Vec<Vec<&str>> = response.lines().map(|line| line.split_whitespace().collect()).collect();
         let has_flag = |node: &[&str], wanted: &[&str]| {
-            node.get(2).is_some_and(|flags| flags.split(',').any(|flag| wanted.contains(&flag)))
+            node.get(FLAGS_FIELD).is_some_and(|flags| flags.split(',').any(|flag| wanted.contains(&flag)))
         };
         let primaries = nodes.iter().filter(|node| node.len() > FIRST_SLOT_FIELD);
         let reachable = primaries.clone().filter(|node| !has_flag(node, &["fail", "fail?"])).count();
         let mut own = Self { is_isolated: reachable <= primaries.count() / 2, ..Self::default() };
-        for field in nodes.iter().find(|node| has_flag(node, &["myself"]))?.iter().skip(FIRST_SLOT_FIELD) {
+
+        let myself = nodes.iter().find(|node| has_flag(node, &["myself"]))?;
+        for field in myself.iter().skip(FIRST_SLOT_FIELD) {
             // `7`, `7-9`, `[7->-ID]` or `[7-<-ID]`.
             let (first, last) = field.split_once('-').unwrap_or((field, field));
             match first.strip_prefix('[') {

@@ -21,6 +21,16 @@ pub(super) struct Agreement {
     pub(super) ranges: Vec<SlotRange>,
 }
 
+impl Agreement {
+    fn first_address(&self) -> &Address {
+        &self.nodes[0].address
+    }
+
+    fn is_majority_of(&self, seed_count: usize) -> bool {
+        self.nodes.len() > seed_count / 2
+    }
+}
+
 /// Finds the cluster for a new client, or for one that no longer recognizes a node of its `previous` cluster.
 pub(super) async fn discover(
     seeds: &[Address],
@@ -32,16 +42,20 @@ pub(super) async fn discover(
         Ok(found) => {
             // Addresses that have been reused are no reason to change the cluster, unless most seeds have.
             let are_reused = found.nodes.iter().all(|node| previous.addresses().any(|known| *known == node.address));
-            if !are_reused || previous.is_in(&found.ranges) || found.nodes.len() > seeds.len() / 2 {
+            if !are_reused || previous.is_in(&found.ranges) || found.is_majority_of(seeds.len()) {
                 return Ok(found);
             }
-            other_cluster(format!("no known node responds, and {} belongs to another cluster", found.nodes[0].address))
+            other_cluster(format!("no known node responds, and {} belongs to another cluster", found.first_address()))
         }
         Err(error) => error,
     };
-    // The last known node cannot report the ID of any other.
+
+    // The only surviving node of the previous cluster cannot report the ID of another, so here its own ID is enough.
     let survivors = agreement(&Vec::from_iter(previous.addresses().map(new_node)), limit).await;
-    survivors.ok().filter(|found| previous.is_in(&found.ranges)).ok_or(error)
+    match survivors {
+        Ok(found) if previous.is_in(&found.ranges) => Ok(found),
+        _ => Err(error),
+    }
 }
 
 /// Returns the cluster that most seeds are in. After the first response, it waits up to `limit` for a majority.
@@ -50,7 +64,7 @@ async fn agreement(seeds: &[Arc<Node>], limit: Duration) -> Result<Agreement> {
     let mut clusters = Vec::<Agreement>::new();
     let mut errors = Vec::new();
     let mut deadline = None;
-    while clusters.iter().all(|cluster| cluster.nodes.len() <= seeds.len() / 2) {
+    while !clusters.iter().any(|cluster| cluster.is_majority_of(seeds.len())) {
         let response = match deadline {
             Some(deadline) => timeout_at(deadline, responses.next()).await.unwrap_or(None),
             None => responses.next().await,
@@ -67,16 +81,18 @@ async fn agreement(seeds: &[Arc<Node>], limit: Duration) -> Result<Agreement> {
             None => break,
         }
     }
+
     clusters.sort_by_key(|cluster| Reverse(cluster.nodes.len()));
     let mut clusters = clusters.into_iter();
     let best = clusters.next().ok_or_else(|| combine(&errors))?;
-    match clusters.next().filter(|rival| rival.nodes.len() == best.nodes.len()) {
-        Some(rival) => {
-            let [one, other] = [&best, &rival].map(|cluster| &cluster.nodes[0].address);
-            Err(other_cluster(format!("the seed {other} belongs to another cluster than {one}")))
-        }
-        None => Ok(best),
+    if let Some(rival) = clusters.next()
+        && rival.nodes.len() == best.nodes.len()
+    {
+        let one = best.first_address();
+        let other = rival.first_address();
+        return Err(other_cluster(format!("the seed {other} belongs to another cluster than {one}")));
     }
+    Ok(best)
 }
 
 /// Returns one error for a query that failed on every node. It is retryable unless a majority rejected the client.

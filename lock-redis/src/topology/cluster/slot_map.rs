@@ -17,7 +17,7 @@ use super::responses::SlotRange;
 use super::seeds::{self, Agreement};
 use crate::connection::dial::Dialer;
 use crate::error::runtime_shut_down;
-use crate::hash_slot::{SLOTS, common, hash_tag, slot_of};
+use crate::hash_slot::{SLOTS, hash_tag, intersection, slot_of};
 
 /// The shortest time between two refreshes, however many requests fail.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
@@ -30,30 +30,59 @@ type Refresh = watch::Receiver<Option<Result<Arc<[SlotRange]>>>>;
 
 /// A cache: a node rejects a request for a slot that it does not serve, so a stale entry only causes a redirect.
 pub(crate) struct SlotMap {
-    /// Has the settings for each node.
+    /// The template for the dialer of each node.
     pub(crate) dialer: Dialer,
     pub(super) seeds: Vec<Address>,
     state: Mutex<State>,
 }
 
+/// A primary that can have locks.
+pub(super) struct Primary {
+    pub(super) node: Arc<Node>,
+    /// The slot that is the least likely to be migrating, since resharding usually begins with the first.
+    pub(super) last_slot: u16,
+}
+
+/// A range of slots, and the node of its primary.
+struct Assignment {
+    range: SlotRange,
+    node: Arc<Node>,
+}
+
+struct LastRefresh {
+    start: Instant,
+    result: Refresh,
+}
+
+impl LastRefresh {
+    fn is_in_progress(&self) -> bool {
+        // `has_changed` fails if the task was dropped with its runtime.
+        self.result.borrow().is_none() && self.result.has_changed().is_ok()
+    }
+}
+
 #[derive(Default)]
 struct State {
-    /// The result of the last successful refresh, in the order of the slots, with the node of each primary.
-    ranges: Vec<(SlotRange, Arc<Node>)>,
-    /// The nodes in those ranges.
+    /// The result of the last successful refresh, in the order of the slots.
+    assignments: Vec<Assignment>,
+    /// The nodes in that result.
     members: Members,
     /// The redirects since then.
     moved: BTreeMap<u16, Arc<Node>>,
     /// The primaries, and the nodes that were used since the last refresh.
     nodes: Vec<Arc<Node>>,
-    refresh: Option<(Instant, Refresh)>,
+    last_refresh: Option<LastRefresh>,
     refreshes: usize,
 }
 
 impl State {
     fn owner(&self, slot: u16) -> Option<&Arc<Node>> {
-        let next = self.ranges.get(self.ranges.partition_point(|(range, _)| *range.slots.end() < slot));
-        self.moved.get(&slot).or(next.filter(|(range, _)| range.slots.contains(&slot)).map(|(_, node)| node))
+        if let Some(node) = self.moved.get(&slot) {
+            return Some(node);
+        }
+        let index = self.assignments.partition_point(|assignment| *assignment.range.slots.end() < slot);
+        let Assignment { range, node } = self.assignments.get(index)?;
+        if range.slots.contains(&slot) { Some(node) } else { None }
     }
 
     fn node(&mut self, address: &Address, map: &Arc<SlotMap>) -> Arc<Node> {
@@ -86,27 +115,36 @@ impl SlotMap {
 
     fn new_node(self: &Arc<Self>, address: &Address) -> Arc<Node> {
         let weak = Arc::downgrade(self);
-        let refresh = move || _ = weak.upgrade().map(|map| map.begin_refresh());
+        let refresh = move || {
+            if let Some(map) = weak.upgrade() {
+                map.begin_refresh();
+            }
+        };
         Arc::new(Node::new(address.clone(), self.seeds.contains(address), &self.dialer, refresh))
     }
 
     /// Returns the slots that can have locks: all, or that of the prefix's hash tag.
     pub(super) fn used_slots(&self) -> RangeInclusive<u16> {
         let prefix = &self.dialer.config.prefix;
-        let only = hash_tag(prefix).map(|_| slot_of(prefix, ""));
-        only.map_or(0..=SLOTS - 1, |slot| slot..=slot)
+        if hash_tag(prefix).is_none() {
+            return 0..=SLOTS - 1;
+        }
+        let slot = slot_of(prefix, "");
+        slot..=slot
     }
 
-    /// Returns each primary that can have locks, with one of its slots. It is the last, since resharding usually
-    /// begins with the first.
-    pub(super) fn primaries(self: &Arc<Self>, ranges: &[SlotRange]) -> Vec<(Arc<Node>, u16)> {
+    /// Returns each primary that can have locks.
+    pub(super) fn primaries(self: &Arc<Self>, ranges: &[SlotRange]) -> Vec<Primary> {
         let used = self.used_slots();
-        let last_slot = |address: &Address| {
-            let own = ranges.iter().filter(|range| range.primary == *address);
-            own.filter_map(|range| common(&range.slots, &used)).map(|slots| *slots.end()).max()
-        };
-        let addresses = distinct(ranges.iter().map(|range| &range.primary));
-        addresses.iter().filter_map(|address| last_slot(address).map(|slot| (self.node(address), slot))).collect()
+        let mut primaries = Vec::new();
+        for address in distinct(ranges.iter().map(|range| &range.primary)) {
+            let own_ranges = ranges.iter().filter(|range| range.primary == address);
+            let own_used_slots = own_ranges.filter_map(|range| intersection(&range.slots, &used));
+            if let Some(last_slot) = own_used_slots.map(|slots| *slots.end()).max() {
+                primaries.push(Primary { node: self.node(&address), last_slot });
+            }
+        }
+        primaries
     }
 
     /// Returns a slot that can have locks, and is in none of `served`.
@@ -122,28 +160,32 @@ impl SlotMap {
 
     pub(crate) fn needs_connection(&self) -> bool {
         let state = lock(&self.state);
-        state.ranges.is_empty() || state.nodes.iter().any(|node| node.server.needs_connection())
+        state.assignments.is_empty() || state.nodes.iter().any(|node| node.server.needs_connection())
     }
 
     pub(crate) fn close(&self) {
-        std::mem::take(&mut *lock(&self.state)).nodes.iter().for_each(|node| node.close());
+        let mut state = lock(&self.state);
+        let previous = std::mem::take(&mut *state);
+        for node in &previous.nodes {
+            node.close();
+        }
     }
 
     /// Reads the slots from a node, and returns them.
     pub(super) async fn refresh(self: &Arc<Self>) -> Result<Arc<[SlotRange]>> {
-        let result = self.begin_refresh().wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
-        let result = result.unwrap_or_else(|| Err(runtime_shut_down()));
+        let result = match self.begin_refresh().wait_for(Option::is_some).await.as_deref() {
+            Ok(Some(result)) => result.clone(),
+            _ => Err(runtime_shut_down()),
+        };
         result.map_err(|error| error.without_effect().in_context(&self.dialer.config.endpoint))
     }
 
     /// Starts a refresh in a task, unless one is in progress.
     pub(super) fn begin_refresh(self: &Arc<Self>) -> Refresh {
         let mut state = lock(&self.state);
-        let start = match &state.refresh {
-            Some((_, refresh)) if refresh.borrow().is_none() && refresh.has_changed().is_ok() => {
-                return refresh.clone();
-            }
-            Some((previous, _)) => Instant::now().max(*previous + REFRESH_INTERVAL),
+        let start = match &state.last_refresh {
+            Some(last) if last.is_in_progress() => return last.result.clone(),
+            Some(last) => Instant::now().max(last.start + REFRESH_INTERVAL),
             None => Instant::now(),
         };
         let (sender, refresh) = watch::channel(None);
@@ -156,10 +198,12 @@ impl SlotMap {
                 result = map.update() => drop(sender.send_replace(Some(result))),
             }
         });
-        state.refresh.insert((start, refresh)).1.clone()
+        state.last_refresh = Some(LastRefresh { start, result: refresh.clone() });
+        refresh
     }
 
-    /// Reads the slots from a node of the known cluster. If only others respond, starts over from the seeds.
+    /// Reads the slots from a node of the known cluster. If only nodes of another cluster respond, starts over from the
+    /// seeds.
     async fn update(self: &Arc<Self>) -> Result<Arc<[SlotRange]>> {
         let members = lock(&self.state).members.clone();
         if !members.is_empty() {
@@ -183,7 +227,9 @@ impl SlotMap {
         let mut queries = FuturesUnordered::new();
         let mut errors = Vec::new();
         loop {
-            queries.extend(candidates.next().map(|address| async move { self.node(&address).slot_ranges().await }));
+            if let Some(address) = candidates.next() {
+                queries.push(async move { self.node(&address).slot_ranges().await });
+            }
             tokio::select! {
                 result = queries.next() => match result {
                     Some(Ok(ranges)) => return Ok(ranges),
@@ -200,30 +246,47 @@ impl SlotMap {
     fn candidates(&self) -> Vec<Address> {
         let mut state = lock(&self.state);
         state.refreshes = state.refreshes.wrapping_add(1);
-        let mut candidates = distinct(state.ranges.iter().map(|(range, _)| &range.primary));
-        let first = state.refreshes.checked_rem(candidates.len()).unwrap_or(0);
-        candidates.rotate_left(first);
-        distinct(candidates.iter().chain(state.ranges.iter().flat_map(|(range, _)| &range.replicas)).chain(&self.seeds))
+        let mut primaries = distinct(state.assignments.iter().map(|assignment| &assignment.range.primary));
+        if !primaries.is_empty() {
+            let first = state.refreshes % primaries.len();
+            primaries.rotate_left(first);
+        }
+        let replicas = state.assignments.iter().flat_map(|assignment| &assignment.range.replicas);
+        distinct(primaries.iter().chain(replicas).chain(&self.seeds))
     }
 
+    /// Replaces the cached slots with the `reported` ones, and returns those.
     fn apply(self: &Arc<Self>, reported: Vec<SlotRange>) -> Arc<[SlotRange]> {
         let state = &mut *lock(&self.state);
         state.members = Members::of(&reported);
         state.nodes.iter().for_each(|node| node.set_cluster(&state.members));
-        let mut ranges = Vec::from_iter(reported.iter().map(|it| (it.clone(), state.node(&it.primary, self))));
-        ranges.sort_by_key(|(range, _)| *range.slots.start());
-        let previous = std::mem::replace(&mut state.ranges, ranges);
+
+        let mut assignments = Vec::with_capacity(reported.len());
+        for range in &reported {
+            assignments.push(Assignment { range: range.clone(), node: state.node(&range.primary, self) });
+        }
+        assignments.sort_by_key(|assignment| *assignment.range.slots.start());
+        let previous = std::mem::replace(&mut state.assignments, assignments);
         state.moved.clear();
-        let is_primary = |node: &Arc<Node>| state.ranges.iter().any(|(_, primary)| Arc::ptr_eq(primary, node));
-        for node in Vec::from_iter(state.nodes.extract_if(.., |node| !is_primary(node))) {
-            let served = previous.iter().find(|(_, primary)| Arc::ptr_eq(primary, &node));
-            if let Some(successor) = served.and_then(|(range, _)| state.owner(*range.slots.start())) {
+
+        // Only the primaries are kept. Any other node that was a primary before has been replaced.
+        let is_primary = |node: &Arc<Node>| first_slot_of(node, &state.assignments).is_some();
+        let removed: Vec<_> = state.nodes.extract_if(.., |node| !is_primary(node)).collect();
+        for node in removed {
+            if let Some(former_slot) = first_slot_of(&node, &previous)
+                && let Some(successor) = state.owner(former_slot)
+            {
                 self.dialer.log.reconnected(&node.address.to_string(), &successor.address.to_string());
                 node.mark_replaced();
             }
         }
         reported.into()
     }
+}
+
+fn first_slot_of(node: &Arc<Node>, assignments: &[Assignment]) -> Option<u16> {
+    let assignment = assignments.iter().find(|assignment| Arc::ptr_eq(&assignment.node, node))?;
+    Some(*assignment.range.slots.start())
 }
 
 /// Removes duplicates, and keeps the order.

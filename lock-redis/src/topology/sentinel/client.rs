@@ -21,9 +21,10 @@ use crate::server::Server;
 /// The time between two requests for the primary, and between two attempts to connect.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The events after which a sentinel names another primary. The sentinel that leads a failover publishes the first one
-/// only when it has reconfigured all replicas.
-const EVENTS: [&str; 2] = ["+switch-master", "+promoted-slave"];
+/// The events after which a sentinel names another primary. The sentinel that leads a failover publishes
+/// `+switch-master` only when it has reconfigured all replicas, so `+promoted-slave` is needed too.
+const SWITCH_EVENT: &str = "+switch-master";
+const PROMOTION_EVENT: &str = "+promoted-slave";
 
 pub(super) const ANNOUNCER: Announcer = Announcer {
     name: "the sentinels",
@@ -46,18 +47,41 @@ pub(super) struct Primary {
 
 impl Primary {
     pub(super) fn is_same_server(&self, other: &Self) -> bool {
-        let sightings = self.sighting.as_ref().zip(other.sighting.as_ref());
-        self.address == other.address || sightings.is_some_and(|(one, other)| one.run_id == other.run_id)
+        let has_same_run_id = match (&self.sighting, &other.sighting) {
+            (Some(ours), Some(theirs)) => ours.run_id == theirs.run_id,
+            _ => false,
+        };
+        self.address == other.address || has_same_run_id
     }
 
     /// Returns whether both are servers of one deployment, or `None` if a sentinel has not listed its servers.
     pub(super) fn is_related(&self, other: &Self) -> Option<bool> {
-        let knows = |one: &Self, other: &Self| Some(one.servers.as_ref()?.contains(&other.address));
-        match (knows(self, other), knows(other, self)) {
-            (Some(true), _) | (_, Some(true)) => Some(true),
-            (one, other) => one.and(other),
+        if self.lists(&other.address) || other.lists(&self.address) {
+            Some(true)
+        } else if self.servers.is_some() && other.servers.is_some() {
+            Some(false)
+        } else {
+            None
         }
     }
+
+    fn lists(&self, address: &Address) -> bool {
+        self.servers.as_ref().is_some_and(|servers| servers.contains(address))
+    }
+}
+
+/// The values that change when a service's list of servers may have changed.
+#[derive(PartialEq)]
+struct ServiceVersion {
+    primary: Address,
+    epoch: u64,
+    replica_count: Option<usize>,
+}
+
+/// The subscriptions to a sentinel's events. One that the ACL denies is `None`, and polling then detects a failover.
+struct FailoverEvents {
+    switch: Option<Subscription>,
+    promotion: Option<Subscription>,
 }
 
 pub(super) struct Sentinel {
@@ -106,17 +130,22 @@ impl Sentinel {
 
     async fn follow_connection(&self, report: impl Fn(Result<Primary>)) -> Result<()> {
         let connection = self.server.connection().await?;
-        let [mut switch, mut promotion] = subscribe(&connection).await;
-        let mut listed = None;
+        let FailoverEvents { mut switch, mut promotion } = subscribe(&connection).await;
+        let log = &self.server.connector.dialer.log;
+        let mut servers = None;
+        let mut version_of_servers = None;
         while !connection.has_ended() {
-            let found =
-                self.primary(&connection).await.inspect_err(|error| self.server.connector.dialer.log.failed(error));
-            let (mut primary, service) = found?;
-            let version = (address_of(&service), primary.epoch, number::<usize>(&service, "num-slaves"));
-            if listed.as_ref().is_none_or(|(listed, _)| *listed != version) {
-                listed = Some((version, self.servers(&connection, &service).await));
+            let (mut primary, service) = self.primary(&connection).await.inspect_err(|error| log.failed(error))?;
+            let version = ServiceVersion {
+                primary: address_of(&service),
+                epoch: primary.epoch,
+                replica_count: number(&service, "num-slaves"),
+            };
+            if version_of_servers.as_ref() != Some(&version) {
+                servers = self.servers(&connection, &service).await;
+                version_of_servers = Some(version);
             }
-            primary.servers = listed.as_ref().and_then(|(_, servers)| servers.clone());
+            primary.servers = servers.clone();
             report(Ok(primary));
             tokio::select! {
                 () = sleep(POLL_INTERVAL) => {}
@@ -130,7 +159,7 @@ impl Sentinel {
     pub(super) async fn view(&self) -> Result<View> {
         let connection = self.server.connection().await?;
         let read_at = Clock::system().now();
-        let (found, replicas, peers, subscriptions) = tokio::join!(
+        let (found, replicas, peers, events) = tokio::join!(
             self.primary(&connection),
             self.query(&connection, "REPLICAS"),
             self.query(&connection, "SENTINELS"),
@@ -142,11 +171,12 @@ impl Sentinel {
             service,
             replicas,
             peers,
-            can_subscribe: subscriptions.iter().all(Option::is_some),
+            can_subscribe: events.switch.is_some() && events.promotion.is_some(),
             read_at,
         })
     }
 
+    /// Returns the primary that the sentinel names, and its response to `SENTINEL MASTER`.
     async fn primary(&self, connection: &Arc<Connection>) -> Result<(Primary, Fields)> {
         let read_at = Clock::system().now();
         // The epoch is read first, so that it is never newer than the address. During a failover, this response can
@@ -157,16 +187,19 @@ impl Sentinel {
         let service = service?;
         let address = Address::from(address);
         let epoch = number(&service, "config-epoch").unwrap_or(0);
-        let sighting = sighting(&service, read_at).filter(|_| address_of(&service) == address);
+        let sighting = if address_of(&service) == address { sighting(&service, read_at) } else { None };
         Ok((Primary { address, epoch, sighting, servers: None }, service))
     }
 
-    /// Returns `None` if the request is denied, or a replica is not announced.
+    /// Returns the replicas and the primary, or `None` if the request is denied or a replica is not announced.
     async fn servers(&self, connection: &Arc<Connection>, service: &Fields) -> Option<Vec<Address>> {
         let count = number(service, "num-slaves")?;
         let replicas: Vec<Fields> =
             if count == 0 { Vec::new() } else { self.query(connection, "REPLICAS").await.ok()? };
-        (replicas.len() >= count).then(|| replicas.iter().chain([service]).map(address_of).collect())
+        if replicas.len() < count {
+            return None;
+        }
+        Some(replicas.iter().chain([service]).map(address_of).collect())
     }
 
     async fn query<T: FromRedisValue>(&self, connection: &Arc<Connection>, subcommand: &str) -> Result<T> {
@@ -205,14 +238,14 @@ pub(super) fn address_of(instance: &Fields) -> Address {
 /// Returns `None` if the sentinel has not reached the server yet.
 pub(super) fn sighting(instance: &Fields, read_at: BootTime) -> Option<Sighting> {
     let run_id = instance.get("runid").filter(|id| !id.is_empty())?.clone();
-    Some(Sighting { run_id, at: read_at - Duration::from_millis(number(instance, "info-refresh")?) })
+    let age = Duration::from_millis(number(instance, "info-refresh")?);
+    Some(Sighting { run_id, at: read_at - age })
 }
 
-/// A subscription that the ACL denies is `None`. Polling then detects a failover.
-async fn subscribe(connection: &Arc<Connection>) -> [Option<Subscription>; 2] {
-    let [switch, promotion] = EVENTS.map(|event| Subscription::new(connection, event));
-    let (switch, promotion) = tokio::join!(switch, promotion);
-    [switch.ok(), promotion.ok()]
+async fn subscribe(connection: &Arc<Connection>) -> FailoverEvents {
+    let (switch, promotion) =
+        tokio::join!(Subscription::new(connection, SWITCH_EVENT), Subscription::new(connection, PROMOTION_EVENT));
+    FailoverEvents { switch: switch.ok(), promotion: promotion.ok() }
 }
 
 async fn next_event(subscription: &mut Option<Subscription>) {

@@ -1,6 +1,6 @@
 //! Checks that an address leads the client to the server that the sentinels see there.
 //!
-//! It may not: an address can be reused, and one such as `127.0.0.1` means another server on each host.
+//! The two can differ: an address can be reused, and one such as `127.0.0.1` means another server on each host.
 use std::sync::Arc;
 
 use lock_core::{BootTime, Clock, Error, ErrorKind, Result};
@@ -32,7 +32,8 @@ async fn verify(connection: Arc<Connection>, sightings: Vec<Sighting>) -> Result
     let uptime = run.age();
     let now = Clock::system().now();
     let (same, other): (Vec<_>, Vec<_>) = sightings.iter().partition(|seen| seen.run_id == run.id);
-    // A sentinel can take 10 s to notice a restart. Two runs that overlap are two servers.
+    // A sentinel can take 10 s to notice a restart. So another run ID proves that there is a second server only if the
+    // sentinel saw it while this server was already running.
     let contradicting = other.iter().filter(|seen| uptime > now.since(seen.at)).count();
     if contradicting == 0 || same.len() > contradicting {
         return Ok(());

@@ -23,6 +23,7 @@ use crate::config::Role;
 use crate::config::sentinel::SentinelConfig;
 use crate::connection::dial::Dialer;
 use crate::error::runtime_shut_down;
+use crate::preflight::Depth;
 use crate::server::Server;
 use crate::watch::retry;
 
@@ -31,7 +32,7 @@ type Discovery = Option<Result<Arc<Server>>>;
 
 /// The sentinels of one service.
 pub(crate) struct Sentinels {
-    /// Has the settings for each primary.
+    /// The template for the dialer of each primary.
     pub(crate) dialer: Arc<Dialer>,
     sentinels: Arc<[Sentinel]>,
     /// How many replicas the sentinels know, including those that are disconnected.
@@ -71,34 +72,47 @@ impl Sentinels {
             retry(what, || server.try_watch(claim, what)).await;
             Ok(())
         });
-        watched.await.or_else(|error| if error.had_no_effect() { Err(error) } else { Ok(()) })
+        match watched.await {
+            // No primary was found.
+            Err(error) if error.had_no_effect() => Err(error),
+            // Any other error reports a failover, after which the caller has to check the lock.
+            _ => Ok(()),
+        }
     }
 
     pub(crate) async fn preflight(
         &self,
         ttl: Duration,
-        is_quick: bool,
+        depth: Depth,
         run_trial: impl AsyncFnOnce(&Claim) -> Result<()>,
     ) -> Vec<Finding> {
-        let check_topology =
-            async { preflight::findings(&self.sentinels, &self.dialer, discovered(&mut self.discover()), ttl).await };
-        let (topology, primary) = tokio::join!(
-            async { if is_quick { Vec::new() } else { check_topology.await } },
-            self.on_primary(async |server| Ok(server.run_preflight(is_quick, run_trial).await)),
-        );
-        let refusal = |error: Error| {
-            let is_outage = error.kind() == ErrorKind::Unavailable;
-            let remedy = if is_outage { "check that the listed sentinels are reachable, and agree" } else { "" };
-            vec![Finding::refused("connection", error, remedy)]
+        let check_topology = async {
+            if depth == Depth::Quick {
+                return Vec::new();
+            }
+            preflight::findings(&self.sentinels, &self.dialer, discovered(&mut self.discover()), ttl).await
         };
-        let mut findings = [topology, primary.unwrap_or_else(refusal)].concat();
+        let check_primary = self.on_primary(async |server| Ok(server.check(depth, run_trial).await));
+        let (mut findings, primary_result) = tokio::join!(check_topology, check_primary);
+
+        match primary_result {
+            Ok(primary_findings) => findings.extend(primary_findings),
+            Err(error) => {
+                let is_outage = error.kind() == ErrorKind::Unavailable;
+                let remedy = if is_outage { "check that the listed sentinels are reachable, and agree" } else { "" };
+                findings.push(Finding::refused("connection", error, remedy));
+            }
+        }
         findings.extend(preflight::coverage(self.dialer.config.replicas, self.known_replicas.load(Ordering::Relaxed)));
         findings
     }
 
     pub(crate) fn needs_connection(&self) -> bool {
-        let primary = lock(&self.discovery).as_ref().and_then(|discovery| discovery.borrow().clone()?.ok());
-        primary.is_none_or(|primary| primary.needs_connection())
+        let discovery = lock(&self.discovery).as_ref().and_then(|receiver| receiver.borrow().clone());
+        match discovery {
+            Some(Ok(primary)) => primary.needs_connection(),
+            _ => true,
+        }
     }
 
     pub(crate) fn close(&self) {
@@ -109,8 +123,10 @@ impl Sentinels {
     /// Starts the task that follows the sentinels, unless it is running.
     fn discover(&self) -> watch::Receiver<Discovery> {
         let mut current = lock(&self.discovery);
-        let is_running = |it: &&watch::Receiver<Discovery>| it.has_changed().is_ok();
-        if let Some(discovery) = current.as_ref().filter(is_running) {
+        // `has_changed` fails once the task has ended.
+        if let Some(discovery) = current.as_ref()
+            && discovery.has_changed().is_ok()
+        {
             return discovery.clone();
         }
         let (sender, discovery) = watch::channel(None);
@@ -125,8 +141,10 @@ impl Sentinels {
 }
 
 async fn discovered(discovery: &mut watch::Receiver<Discovery>) -> Result<Arc<Server>> {
-    let found = discovery.wait_for(Option::is_some).await.ok().and_then(|found| found.clone());
-    found.ok_or_else(|| runtime_shut_down().without_effect())?
+    match discovery.wait_for(Option::is_some).await.as_deref() {
+        Ok(Some(found)) => found.clone(),
+        _ => Err(runtime_shut_down().without_effect()),
+    }
 }
 
 /// Publishes each primary that the sentinels name. If they name none at first, publishes the error and returns.
@@ -161,9 +179,11 @@ async fn publish_primaries(
 ) -> Error {
     let mut current: Option<Primary> = None;
     loop {
+        // A new client does not trust the first report alone, if others arrive in time.
         if discovery.borrow().is_none() && reports.borrow().have_a_primary() {
             let _ = timeout(dialer.majority_timeout(), reports.wait_for(Reports::are_sufficient)).await;
         }
+
         let chosen = reports.borrow_and_update().choose(current.as_ref());
         let is_published = matches!(*discovery.borrow(), Some(Ok(_)));
         match chosen {
@@ -176,7 +196,9 @@ async fn publish_primaries(
                 current = Some(primary);
             }
             Ok(None) => {
-                if let Some(error) = reports.borrow().failure().filter(|_| current.is_none()) {
+                if current.is_none()
+                    && let Some(error) = reports.borrow().failure()
+                {
                     return error;
                 }
             }

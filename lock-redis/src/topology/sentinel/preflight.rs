@@ -17,7 +17,7 @@ use crate::topology::survey::{Survey, within};
 /// of their 1 s periods.
 const ELECTION: Duration = Duration::from_secs(3);
 
-/// Returns no findings if there is no `primary`. The connection's finding reports that.
+/// Checks the sentinels and the topology. Returns no findings if there is no `primary`, which the caller reports.
 pub(super) async fn findings(
     sentinels: &[Sentinel],
     dialer: &Dialer,
@@ -29,6 +29,7 @@ pub(super) async fn findings(
     let (primary, results) = tokio::join!(primary, join_all(sentinels.iter().map(view)));
     report_progress();
     let Ok(primary) = primary else { return Vec::new() };
+
     let mut views = Vec::new();
     let mut problems = Vec::new();
     for (sentinel, result) in sentinels.iter().zip(results) {
@@ -37,6 +38,8 @@ pub(super) async fn findings(
             Err(error) => problems.push(error.to_string()),
         }
     }
+
+    // The checks use the most recent view among those that name the client's primary, or else among all.
     let is_followed = |view: &View| match &primary.config().endpoint {
         Endpoint::Tcp { server, .. } => *server == view.primary.address,
         _ => false,
@@ -47,6 +50,7 @@ pub(super) async fn findings(
     for (sentinel, view) in views.iter().filter(|(_, view)| !view.primary.is_same_server(&followed.primary)) {
         problems.push(format!("{} names {} as the primary", sentinel.address(), view.primary.address));
     }
+
     let down_after = views.iter().filter_map(|(_, view)| number(&view.service, "down-after-milliseconds")).max();
     let survey = survey(&primary, followed, dialer, limit).await;
     let topology = topology(followed);
@@ -69,23 +73,32 @@ pub(super) async fn findings(
 
 /// Notes if the `required` confirmations do not cover the `known` replicas. The primary lists only connected ones.
 pub(super) fn coverage(required: u32, known: usize) -> Option<Finding> {
+    if required == 0 || required as usize >= known {
+        return None;
+    }
     let found = format!("the sentinels know {known} replicas, which replicas={required} does not cover");
     let note = Finding::note("coverage", found, "a replica that lacks the latest grants may be promoted");
-    (1..known).contains(&(required as usize)).then(|| note.with_possible_weakness(Weakness::UnsafeFailover))
+    Some(note.with_possible_weakness(Weakness::UnsafeFailover))
 }
 
 /// Surveys the primary, and the replicas that may be promoted.
 async fn survey(primary: &Server, view: &View, dialer: &Dialer, limit: Duration) -> Survey {
     let is_promotable = |replica: &&Fields| matches!(state(replica), ReplicaState::Ready | ReplicaState::Disconnected);
-    let replicas = Vec::from_iter(view.replicas.iter().flatten().filter(is_promotable).map(|replica| {
-        let mut dialer = dialer.for_server(address_of(replica), Role::Replica);
-        dialer.config.replicas = 0;
+    let listed = view.replicas.as_deref().unwrap_or_default();
+    let mut replicas = Vec::new();
+    for replica in listed.iter().filter(is_promotable) {
+        let mut replica_dialer = dialer.for_server(address_of(replica), Role::Replica);
+        replica_dialer.config.replicas = 0;
         let seen = sighting(replica, view.read_at);
         let check = identity::check(move || Vec::from_iter(seen.clone()));
-        (address_of(replica), Server::with_dialer(dialer, Some(check)))
-    }));
-    let replicas = replicas.iter().map(|(address, server)| (address, server));
-    Survey::run(&Vec::from_iter([(&view.primary.address, primary)].into_iter().chain(replicas)), limit).await
+        replicas.push((address_of(replica), Server::with_dialer(replica_dialer, Some(check))));
+    }
+
+    let mut servers = vec![(&view.primary.address, primary)];
+    for (address, server) in &replicas {
+        servers.push((address, server));
+    }
+    Survey::run(&servers, limit).await
 }
 
 fn agreement(responding: usize, problems: &[String], view: &View) -> Finding {
@@ -94,10 +107,11 @@ fn agreement(responding: usize, problems: &[String], view: &View) -> Finding {
     let down = view.peers.iter().flatten().filter(|peer| is_down(peer)).count();
     let found = format!("{responding} responded, of {known} that monitor the service with a quorum of {quorum}");
     // The leader of a failover needs the votes of both a majority and the quorum.
-    if known.saturating_sub(down) < quorum.max(known / 2 + 1) {
-        let found =
-            [format!("{found}; {down} are down")].iter().chain(problems).cloned().collect::<Vec<_>>().join("; ");
-        Finding::warning("sentinels", found, "there is no automatic failover", "restore or add sentinels")
+    let needed = quorum.max(known / 2 + 1);
+    if known.saturating_sub(down) < needed {
+        let mut parts = vec![format!("{found}; {down} are down")];
+        parts.extend_from_slice(problems);
+        Finding::warning("sentinels", parts.join("; "), "there is no automatic failover", "restore or add sentinels")
     } else if problems.is_empty() {
         Finding::good("sentinels", found)
     } else {
@@ -129,11 +143,12 @@ fn topology(view: &View) -> Finding {
         }
     };
     found.extend(replicas.iter().map(|replica| format!(", {}", describe(replica))));
-    // Those with `replica-announced no` are not listed, and can still be promoted.
+    // Replicas with `replica-announced no` are not listed, and can still be promoted.
     let unlisted = number(&view.service, "num-slaves").unwrap_or(0_usize).saturating_sub(replicas.len());
     if unlisted > 0 {
         found += &format!(", {unlisted} unannounced");
     }
+
     let has = |wanted| replicas.iter().any(|replica| state(replica) == wanted);
     if has(ReplicaState::Disconnected) || has(ReplicaState::Down) {
         let consequence = "a replica that is not replicating may be promoted without the latest grants";
@@ -179,8 +194,8 @@ fn failover(down_after_ms: Option<u32>, ttl: Duration, required: u32, view: &Vie
         return Finding::note("failover", found, failover_time::RISK);
     };
     let promotion = Duration::from_millis(down_after_ms.into()) + ELECTION;
-    let setting = ("down-after-milliseconds", down_after_ms);
-    Failover { promotion, setting, required, replicas: number(&view.service, "num-slaves") }.finding(ttl)
+    let replicas = number(&view.service, "num-slaves");
+    Failover { promotion, setting: "down-after-milliseconds", value: down_after_ms, required, replicas }.finding(ttl)
 }
 
 #[cfg(test)]

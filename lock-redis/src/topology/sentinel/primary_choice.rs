@@ -6,30 +6,43 @@ use super::identity::Sighting;
 
 /// What each sentinel has reported.
 #[derive(Debug)]
-pub(super) struct Reports(Vec<Report>);
+pub(super) struct Reports {
+    by_sentinel: Vec<Report>,
+}
 
 #[derive(Clone, Debug, Default)]
 struct Report {
-    /// The primary that it has named last, even if it has failed since.
+    /// The primary that the sentinel has named last, even if the sentinel has failed since.
     named: Option<Primary>,
     failure: Option<Error>,
     highest_epoch: u64,
 }
 
 impl Report {
-    /// Returns the primary that it names now.
+    /// Returns the primary that the sentinel names now.
     fn primary(&self) -> Option<&Primary> {
-        self.named.as_ref().filter(|_| self.failure.is_none())
+        if self.failure.is_some() { None } else { self.named.as_ref() }
     }
+}
+
+/// Orders the candidates for the primary. Each field breaks a tie in those before it.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    epoch: u64,
+    /// The votes of the sentinels that respond.
+    live_votes: usize,
+    /// Also includes the last votes of the sentinels that have failed.
+    all_votes: usize,
+    is_current: bool,
 }
 
 impl Reports {
     pub(super) fn new(sentinels: usize) -> Self {
-        Self(vec![Report::default(); sentinels])
+        Self { by_sentinel: vec![Report::default(); sentinels] }
     }
 
     pub(super) fn set(&mut self, sentinel: usize, latest: Result<Primary>) {
-        let report = &mut self.0[sentinel];
+        let report = &mut self.by_sentinel[sentinel];
         report.failure = latest.as_ref().err().cloned();
         if let Ok(primary) = latest {
             report.highest_epoch = report.highest_epoch.max(primary.epoch);
@@ -44,7 +57,7 @@ impl Reports {
     /// Returns whether a majority agrees on a primary, or all sentinels have reported.
     pub(super) fn are_sufficient(&self) -> bool {
         self.named_now().any(|primary| self.is_majority(votes(primary, self.named_now())))
-            || self.0.iter().all(|report| report.named.is_some() || report.failure.is_some())
+            || self.by_sentinel.iter().all(|report| report.named.is_some() || report.failure.is_some())
     }
 
     /// Returns the primary to use, `None` to keep `current`, or an error if none can be trusted.
@@ -57,24 +70,32 @@ impl Reports {
     /// it and now reports a lower epoch was reconfigured, and still counts.
     pub(super) fn choose(&self, current: Option<&Primary>) -> Result<Option<Primary>> {
         let is_informed = |report: &&Report| current.is_none_or(|current| report.highest_epoch >= current.epoch);
-        let is_current = |primary: &Primary| current.is_some_and(|current| current.address == primary.address);
-        let now = || self.0.iter().filter(is_informed).filter_map(Report::primary);
-        let last = || self.0.iter().filter(is_informed).filter_map(|report| report.named.as_ref());
-        let rank = |it: &&Primary| (it.epoch, votes(it, now()), votes(it, last()), is_current(it));
-        let Some(best) = now().max_by_key(rank) else { return Ok(None) };
-        for rival in last().filter(|rival| !rival.is_same_server(best)) {
-            let margin = votes(best, last()).cmp(&votes(rival, last()));
-            if rival.epoch >= best.epoch && margin.is_le() {
+        let informed: Vec<&Report> = self.by_sentinel.iter().filter(is_informed).collect();
+        let named_now = || informed.iter().filter_map(|report| report.primary());
+        let named_last = || informed.iter().filter_map(|report| report.named.as_ref());
+        let rank = |primary: &Primary| Rank {
+            epoch: primary.epoch,
+            live_votes: votes(primary, named_now()),
+            all_votes: votes(primary, named_last()),
+            is_current: current.is_some_and(|current| current.address == primary.address),
+        };
+
+        let Some(best) = named_now().max_by_key(|primary| rank(primary)) else { return Ok(None) };
+        let best_rank = rank(best);
+        for rival in named_last().filter(|rival| !rival.is_same_server(best)) {
+            let rival_rank = rank(rival);
+            if rival.epoch >= best.epoch && rival_rank.all_votes >= best_rank.all_votes {
                 return Err(conflict(best, rival));
             }
-            // The epoch of another deployment, which uses the same service name, proves no failover.
             let is_outvoted = match best.is_related(rival) {
-                Some(is_related) => !is_related && margin.is_lt(),
+                Some(true) => false,
+                // The epoch of another deployment, which uses the same service name, proves no failover.
+                Some(false) => rival_rank.all_votes > best_rank.all_votes,
                 // After a real failover, the sentinels that still respond adopt the new epoch within moments.
-                None => votes(best, now()) < votes(rival, now()),
+                None => rival_rank.live_votes > best_rank.live_votes,
             };
-            if is_outvoted && !is_current(best) {
-                return if is_current(rival) { Ok(None) } else { Err(conflict(best, rival)) };
+            if is_outvoted && !best_rank.is_current {
+                return if rival_rank.is_current { Ok(None) } else { Err(conflict(best, rival)) };
             }
         }
         Ok(Some(best.clone()))
@@ -83,16 +104,17 @@ impl Reports {
     /// Returns what the sentinels have seen at `address`. Those that have failed count only if all have.
     pub(super) fn sightings(&self, address: &Address) -> Vec<Sighting> {
         let is_stale = |report: &Report| report.failure.is_some() && self.have_a_primary();
-        let named = self.0.iter().filter(|report| !is_stale(report)).filter_map(|report| report.named.as_ref());
+        let named =
+            self.by_sentinel.iter().filter(|report| !is_stale(report)).filter_map(|report| report.named.as_ref());
         named.filter(|primary| primary.address == *address).filter_map(|primary| primary.sighting.clone()).collect()
     }
 
     /// Returns an error if every sentinel has failed. It is retryable unless a majority has rejected the client.
     pub(super) fn failure(&self) -> Option<Error> {
-        if self.0.is_empty() {
+        if self.by_sentinel.is_empty() {
             return Some(Error::new(ErrorKind::InvalidConfig, "missing sentinels: expected at least one address"));
         }
-        let errors = self.0.iter().map(|report| report.failure.as_ref()).collect::<Option<Vec<_>>>()?;
+        let errors = self.by_sentinel.iter().map(|report| report.failure.as_ref()).collect::<Option<Vec<_>>>()?;
         let mut rejections = errors.iter().copied().filter(|error| error.kind() != ErrorKind::Unavailable);
         if self.is_majority(rejections.clone().count()) {
             return rejections.next().cloned();
@@ -102,11 +124,11 @@ impl Reports {
     }
 
     fn named_now(&self) -> impl Iterator<Item = &Primary> {
-        self.0.iter().filter_map(Report::primary)
+        self.by_sentinel.iter().filter_map(Report::primary)
     }
 
     fn is_majority(&self, count: usize) -> bool {
-        count > self.0.len() / 2
+        count > self.by_sentinel.len() / 2
     }
 }
 
@@ -115,7 +137,9 @@ fn votes<'a>(primary: &Primary, named: impl Iterator<Item = &'a Primary>) -> usi
 }
 
 fn conflict(one: &Primary, other: &Primary) -> Error {
-    let [one, other] = [one, other].map(|primary| format!("{} (epoch {})", primary.address, primary.epoch));
+    let describe = |primary: &Primary| format!("{} (epoch {})", primary.address, primary.epoch);
+    let one = describe(one);
+    let other = describe(other);
     let message = format!("the sentinels disagree about the primary: {one} or {other}; restore or reconfigure them");
     Error::new(ErrorKind::Unavailable, message)
 }
@@ -152,12 +176,13 @@ mod tests {
         reports
     }
 
-    /// Checks each case with the sentinels in every position.
+    /// Checks each case with the sentinels in every position. A case has the current primary, the reports and the
+    /// expected choice.
     fn assert_choices(cases: &[(Option<&str>, &str, &str)]) {
         for (current, reported, expected) in cases {
             let mut reports = reports(reported);
-            for _ in 0..reports.0.len() {
-                reports.0.rotate_left(1);
+            for _ in 0..reports.by_sentinel.len() {
+                reports.by_sentinel.rotate_left(1);
                 let chosen = match reports.choose(current.map(primary).as_ref()) {
                     Ok(Some(chosen)) => format!("{}{}", chosen.address.host, chosen.epoch),
                     Ok(None) => "unchanged".to_owned(),
