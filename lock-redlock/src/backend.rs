@@ -13,10 +13,10 @@ use lock_redis::parts::watch_for_release;
 use crate::broadcast::Servers;
 use crate::config::{DEFAULT_DRIFT, RedlockConfig};
 use crate::instance::Instance;
-use crate::protocol::acquire::Acquirer;
+use crate::protocol::acquire::{Acquirer, Outcome};
 use crate::protocol::restore::Restores;
 use crate::protocol::token_generator::TokenGenerator;
-use crate::protocol::writer_intent::{has_intent, send_intent, update_intent};
+use crate::protocol::writer_intent::{delete_intent, has_intent, update_intent};
 use crate::protocol::{extend, queue, release};
 use crate::redis::Redis;
 use crate::{inspect, preflight, watch, watermark};
@@ -90,19 +90,19 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let mut has_readers = false;
         if !claim.may_queue {
-            return self.acquirer.acquire(claim, &mut has_readers).await;
+            return Ok(self.acquirer.acquire(claim).await?.attempt);
         }
-        let mut attempt = queue::acquire_in_turn(&self.servers, &self.acquirer, claim, &mut has_readers).await?;
-        if has_intent(claim.place.as_ref()) || (has_readers && matches!(attempt, Attempt::Contended(_))) {
+        let Outcome { mut attempt, has_readers } = queue::acquire_in_turn(&self.servers, &self.acquirer, claim).await?;
+        let is_blocked_by_readers = has_readers && matches!(attempt, Attempt::Contended(_));
+        if is_blocked_by_readers || has_intent(claim) {
             Box::pin(update_intent(&self.servers, claim, &mut attempt)).await;
         }
         Ok(attempt)
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
-        self.acquirer.acquire(claim, &mut false).await
+        Ok(self.acquirer.acquire(claim).await?.attempt)
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
@@ -110,17 +110,21 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        let release = || release::release(&self.servers, &self.restores, &self.tokens, claim);
-        let may_wait = claim.unsure && claim.may_queue && claim.mode == Mode::Exclusive;
-        if claim.place.is_none() && !may_wait {
-            return release().await;
+        let release_grant = || release::release(&self.servers, &self.restores, &self.tokens, claim);
+        // A request without a response may have created a queue entry or an intent that the claim does not show.
+        let may_be_waiting = claim.unsure && claim.may_queue && claim.mode == Mode::Exclusive;
+        if claim.place.is_none() && !may_be_waiting {
+            return release_grant().await;
         }
-        let delete_intent = async {
-            if may_wait || has_intent(claim.place.as_ref()) {
-                Box::pin(send_intent(&self.servers, claim, false)).await;
+
+        let clear_intent = async {
+            if may_be_waiting || has_intent(claim) {
+                Box::pin(delete_intent(&self.servers, claim)).await;
             }
         };
-        tokio::join!(release(), self.servers.queue_server().leave_queue(claim), delete_intent).0
+        let (result, (), ()) =
+            tokio::join!(release_grant(), self.servers.queue_server().leave_queue(claim), clear_intent);
+        result
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
@@ -137,7 +141,8 @@ impl<I: Instance> Backend for RedlockBackend<I> {
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
         // Only releases are published.
-        let Some((claim, what)) = seen.map(|seen| watch_for_release(name, seen)) else { return pending().await };
+        let Some(holder) = seen else { return pending().await };
+        let (claim, what) = watch_for_release(name, holder);
         self.watch(&claim, what).await;
     }
 

@@ -1,4 +1,5 @@
 //! The typed configuration, and URL parsing.
+use std::ops::Range;
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, LockUrl, Result};
@@ -16,6 +17,7 @@ pub struct RedlockConfig {
 /// Far more than a clock drifts unless it is stepped.
 pub(crate) const DEFAULT_DRIFT: f64 = 0.01;
 
+const VALID_DRIFTS: Range<f64> = 0.0..0.5;
 const EXPECTED_DRIFT: &str = "a fraction from 0 to less than 0.5, such as 0.01";
 
 impl RedlockConfig {
@@ -34,22 +36,10 @@ impl RedlockConfig {
     /// twice, or if a configuration uses Sentinel, a cluster, replicas, a proxy or a lock delay.
     pub fn new(servers: impl IntoIterator<Item = RedisConfig>) -> Result<Self> {
         let servers = servers.into_iter().collect::<Vec<_>>();
-        let count = servers.len();
-        let mut addresses = servers.iter().map(|server| server.address().to_string()).collect::<Vec<_>>();
-        addresses.sort_unstable();
-        let problem = if let Some(conflict) = servers.iter().find_map(RedisConfig::redlock_conflict) {
-            conflict.to_owned()
-        } else if count < 3 {
-            format!("invalid server count {count}: expected at least 3 to tolerate a failure; use 3 or 5")
-        } else if count.is_multiple_of(2) {
-            let reason = format!("{count} servers tolerate no more failures than {}", count - 1);
-            format!("invalid server count {count}: expected an odd number, because {reason}; add or remove one")
-        } else if let Some(pair) = addresses.windows(2).find(|pair| pair[0] == pair[1]) {
-            format!("{} is listed twice; list each server once", pair[0])
-        } else {
-            return Ok(Self { servers, drift: DEFAULT_DRIFT });
-        };
-        Err(Error::new(ErrorKind::InvalidConfig, format!("redlock: {problem}")))
+        if let Some(problem) = find_problem(&servers) {
+            return Err(Error::new(ErrorKind::InvalidConfig, format!("redlock: {problem}")));
+        }
+        Ok(Self { servers, drift: DEFAULT_DRIFT })
     }
 
     /// Creates a configuration from a URL in one of these forms:
@@ -84,19 +74,46 @@ impl RedlockConfig {
     /// Panics unless `drift` is at least 0 and less than 0.5.
     #[must_use]
     pub fn with_drift(mut self, drift: f64) -> Self {
-        assert!((0.0..0.5).contains(&drift), "invalid drift {drift}: expected {EXPECTED_DRIFT}");
+        assert!(VALID_DRIFTS.contains(&drift), "invalid drift {drift}: expected {EXPECTED_DRIFT}");
         self.drift = drift;
         self
     }
 }
 
+/// Returns why Redlock cannot use these servers, if it cannot.
+fn find_problem(servers: &[RedisConfig]) -> Option<String> {
+    if let Some(conflict) = servers.iter().find_map(RedisConfig::redlock_conflict) {
+        return Some(conflict.to_owned());
+    }
+
+    let count = servers.len();
+    if count < 3 {
+        return Some(format!("invalid server count {count}: expected at least 3 to tolerate a failure; use 3 or 5"));
+    }
+    if count.is_multiple_of(2) {
+        let reason = format!("{count} servers tolerate no more failures than {}", count - 1);
+        return Some(format!(
+            "invalid server count {count}: expected an odd number, because {reason}; add or remove one"
+        ));
+    }
+
+    let mut addresses = servers.iter().map(|server| server.address().to_string()).collect::<Vec<_>>();
+    addresses.sort_unstable();
+    let duplicates = addresses.windows(2).find(|pair| pair[0] == pair[1])?;
+    Some(format!("{} is listed twice; list each server once", duplicates[0]))
+}
+
+/// A valid value of the URL option `drift`.
 struct Drift(f64);
 
 impl std::str::FromStr for Drift {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        text.parse().ok().filter(|drift| (0.0..0.5).contains(drift)).map(Self).ok_or(())
+        match text.parse() {
+            Ok(drift) if VALID_DRIFTS.contains(&drift) => Ok(Self(drift)),
+            _ => Err(()),
+        }
     }
 }
 

@@ -12,7 +12,8 @@ fn errors<T>(responses: &[Response<T>]) -> impl Iterator<Item = &Error> {
     responses.iter().flatten().filter_map(|result| result.as_ref().err())
 }
 
-/// Returns an error that is a hiccup unless each missing server has failed for longer, as with a refused connection.
+/// Returns an `Unavailable` error. It counts as a [brief failure](Error::is_hiccup), unless each missing server has a
+/// lasting one, such as a refused connection.
 fn unavailable<T>(message: String, responses: &[Response<T>]) -> Error {
     if responses.iter().any(Option::is_none) || errors(responses).next().is_none() {
         return Error::new(ErrorKind::Unavailable, message);
@@ -23,7 +24,8 @@ fn unavailable<T>(message: String, responses: &[Response<T>]) -> Error {
 /// Returns a permanent error if so many servers report one that no majority is left.
 fn permanent_error<T>(responses: &[Response<T>]) -> Option<&Error> {
     let is_permanent = |error: &&Error| !matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unexpected);
-    errors(responses).filter(is_permanent).nth(responses.len() - majority(responses.len()))
+    let tolerated = responses.len() - majority(responses.len());
+    errors(responses).filter(is_permanent).nth(tolerated)
 }
 
 /// Fails unless a majority has responded successfully. Returns the number of servers that have not.
@@ -33,10 +35,13 @@ pub(crate) fn require_majority<T>(responses: &[Response<T>]) -> Result<usize> {
     if total - missing >= majority(total) {
         return Ok(missing);
     }
-    let error = permanent_error(responses).cloned().unwrap_or_else(|| {
-        let message = errors(responses).next().map_or_else(|| "no response".to_owned(), Error::to_string);
-        unavailable(message, responses)
-    });
+    let error = if let Some(permanent) = permanent_error(responses) {
+        permanent.clone()
+    } else if let Some(first) = errors(responses).next() {
+        unavailable(first.to_string(), responses)
+    } else {
+        unavailable("no response".to_owned(), responses)
+    };
     Err(error.in_context(format_args!("no quorum: {missing} of {total} servers failed or did not respond")))
 }
 
@@ -51,23 +56,18 @@ pub(crate) fn no_quorum<I: Instance>(servers: &Servers<I>, responses: &[Response
                        grant a higher one yet";
         return Error::new(ErrorKind::Unavailable, message);
     }
-    let missing = servers.instances.iter().zip(responses).filter_map(|(server, response)| match response {
-        None => Some(format!("{server}: no response yet")),
-        Some(Err(error)) => Some(error.to_string()),
-        Some(Ok(Vote { answer: Answer::OffTime(_), .. })) => {
-            Some(format!("{server}: its clock is too far from the proposed or the stored fencing token"))
-        }
-        Some(Ok(_)) => None,
-    });
-    let missing = missing.collect::<Vec<_>>().join("; ");
-    let mut uptimes = successes(responses).map(|vote| vote.age).collect::<Vec<_>>();
-    uptimes.sort_unstable_by_key(|uptime| Reverse(*uptime));
-    let (total, required) = (responses.len(), servers.majority());
+
+    let total = responses.len();
+    let required = servers.majority();
+    let missing = describe_missing(servers, responses);
     let too_few = |count: usize, verb: &str| {
         let message = format!("no quorum: {count} of {total} servers {verb}, {required} required; missing: {missing}");
         unavailable(message, responses)
     };
-    let error = match uptimes.get(required - 1) {
+    let mut uptimes = successes(responses).map(|vote| vote.age).collect::<Vec<_>>();
+    uptimes.sort_unstable_by_key(|uptime| Reverse(*uptime));
+    let uptime_of_majority = uptimes.get(required - 1);
+    let error = match uptime_of_majority {
         None => too_few(uptimes.len(), "responded"),
         Some(uptime) if *uptime >= servers.max_ttl => too_few(tally.accepted().yes, "agreed"),
         Some(uptime) => {
@@ -82,6 +82,20 @@ pub(crate) fn no_quorum<I: Instance>(servers: &Servers<I>, responses: &[Response
             unavailable(message, responses).with_retry_within(wait)
         }
     };
+
     let had_no_effect = errors(responses).count() == total && errors(responses).all(Error::had_no_effect);
     if had_no_effect { error.without_effect() } else { error }
+}
+
+/// Lists the servers that could not vote, each with the reason.
+fn describe_missing<I: Instance>(servers: &Servers<I>, responses: &[Response<Vote>]) -> String {
+    let reasons = servers.instances.iter().zip(responses).filter_map(|(server, response)| match response {
+        None => Some(format!("{server}: no response yet")),
+        Some(Err(error)) => Some(error.to_string()),
+        Some(Ok(Vote { answer: Answer::OffTime(_), .. })) => {
+            Some(format!("{server}: its clock is too far from the proposed or the stored fencing token"))
+        }
+        Some(Ok(_)) => None,
+    });
+    reasons.collect::<Vec<_>>().join("; ")
 }

@@ -13,7 +13,7 @@ use lock_core::{ErrorKind, FencingToken, Holder, LockName, Mode, Result, report_
 use lock_redis::parts::{SHARED, StoredGrant};
 
 use crate::broadcast::Servers;
-use crate::broadcast::responses::{Response, successes};
+use crate::broadcast::responses::{Response, always_usable, into_successes, successes};
 use crate::broadcast::tally::most_common;
 use crate::error::require_majority;
 use crate::instance::Instance;
@@ -32,19 +32,25 @@ pub(crate) async fn holders<I: Instance>(servers: &Servers<I>, name: &LockName) 
     let is_enough = |responses: &[Response<Option<StoredGrant>>]| {
         let missing = responses.len() - successes(responses).count();
         let copies = most_common(successes(responses).flatten()).map_or(0, |(_, copies)| copies);
-        copies >= majority || (missing < majority && (copies == 0 || copies + missing < majority))
+        let is_held = copies >= majority;
+        let is_free = copies + missing < majority;
+        is_held || is_free
     };
-    let responses = servers.broadcast(|server| server.inspect(name.clone()), is_enough, |_| true).await;
+    let responses = servers.broadcast(|server| server.inspect(name.clone()), is_enough, always_usable).await;
     let missing = require_majority(&responses)?;
-    match majority_grant(successes(&responses).flatten(), missing, majority) {
-        Some(stored) if stored.value == SHARED && servers.can_share() => match Box::pin(readers(servers, name)).await {
-            // One shared lock must not fail a listing for a user that may only read exclusive ones.
-            Err(error) if error.kind() == ErrorKind::Denied => {
-                Ok(vec![stored.holder(name.clone()).with_mode(Mode::Shared)])
-            }
-            result => result,
-        },
-        stored => Ok(Vec::from_iter(stored.map(|stored| stored.holder(name.clone())))),
+
+    let Some(stored) = majority_grant(successes(&responses).flatten(), missing, majority) else {
+        return Ok(Vec::new());
+    };
+    if stored.value != SHARED || !servers.can_share() {
+        return Ok(vec![stored.holder(name.clone())]);
+    }
+    match Box::pin(readers(servers, name)).await {
+        // One shared lock must not fail a listing for a user that may only read exclusive ones.
+        Err(error) if error.kind() == ErrorKind::Denied => {
+            Ok(vec![stored.holder(name.clone()).with_mode(Mode::Shared)])
+        }
+        result => result,
     }
 }
 
@@ -57,7 +63,15 @@ fn majority_grant<'a>(
     let (grant, _) = most_common(grants.clone())?;
     let mut ttls = grants.filter(|copy| copy.value == grant.value).map(|copy| copy.left).collect::<Vec<_>>();
     ttls.sort_unstable_by_key(|ttl| Reverse(ttl.unwrap_or(Duration::MAX)));
-    Some(StoredGrant { left: *ttls.get(majority - missing - 1)?, ..grant.clone() })
+    let left = last_of_majority(&ttls, missing, majority)?;
+    Some(StoredGrant { left, ..grant.clone() })
+}
+
+/// Returns the copy of a grant whose expiry ends the grant's majority, or `None` if the grant cannot have a majority.
+/// `copies` has the longest TTL first, and the `missing` servers count as having even longer ones.
+fn last_of_majority<T: Copy>(copies: &[T], missing: usize, majority: usize) -> Option<T> {
+    let needed = majority - missing;
+    copies.get(needed - 1).copied()
 }
 
 /// Returns the readers that have a majority if the missing servers store them too.
@@ -66,9 +80,9 @@ async fn readers<I: Instance>(servers: &Servers<I>, name: &LockName) -> Result<V
     let is_enough = |responses: &[Response<Vec<Holder>>]| {
         successes(responses).count() >= majority && copies(responses).all(|copies| copies.len() >= majority)
     };
-    let responses = servers.broadcast(|server| server.holders(name.clone()), is_enough, |_| true).await;
+    let responses = servers.broadcast(|server| server.holders(name.clone()), is_enough, always_usable).await;
     let missing = require_majority(&responses)?;
-    Ok(copies(&responses).filter_map(|copies| copies.get(majority - missing - 1).copied()).cloned().collect())
+    Ok(copies(&responses).filter_map(|copies| last_of_majority(&copies, missing, majority)).cloned().collect())
 }
 
 /// Returns the servers' copies of each grant, sorted by token, and with the longest remaining TTL first.
@@ -87,11 +101,15 @@ fn copies(responses: &[Response<Vec<Holder>>]) -> impl Iterator<Item = Vec<&Hold
 pub(crate) async fn is_held_below<I: Instance>(servers: &Servers<I>, name: &LockName, token: FencingToken) -> bool {
     let is_below =
         |stored: &Option<StoredGrant>| stored.as_ref().and_then(StoredGrant::token).is_some_and(|held| held < token);
-    let majority_is = |below: bool, responses: &[Response<Option<StoredGrant>>]| {
-        successes(responses).filter(|stored| is_below(stored) == below).count() >= servers.majority()
+    let is_confirmed = |responses: &[Response<Option<StoredGrant>>]| {
+        successes(responses).filter(|stored| is_below(stored)).count() >= servers.majority()
     };
-    let is_enough = |responses: &[_]| majority_is(true, responses) || majority_is(false, responses);
-    majority_is(true, &servers.broadcast(|server| server.inspect(name.clone()), is_enough, |_| true).await)
+    let is_refuted = |responses: &[Response<Option<StoredGrant>>]| {
+        successes(responses).filter(|stored| !is_below(stored)).count() >= servers.majority()
+    };
+    let is_enough = |responses: &[_]| is_confirmed(responses) || is_refuted(responses);
+    let responses = servers.broadcast(|server| server.inspect(name.clone()), is_enough, always_usable).await;
+    is_confirmed(&responses)
 }
 
 /// Returns all holders that [`inspect`] would show, sorted by lock name.
@@ -109,19 +127,32 @@ pub(crate) async fn list<I: Instance>(servers: &Servers<I>, prefix: &str) -> Res
     drop(scans);
     responses.resize(servers.instances.len(), None);
     let missing = require_majority(&responses)?;
+
     let mut by_name = BTreeMap::<LockName, Vec<StoredGrant>>::new();
-    for (name, stored) in responses.into_iter().flatten().flatten().flatten() {
+    for (name, stored) in into_successes(responses).flatten() {
         by_name.entry(name).or_default().push(stored);
     }
-    let resolve = |(name, grants): (LockName, Vec<StoredGrant>)| async move {
-        let is_certain = most_common(grants.iter()).is_some_and(|(_, copies)| copies >= servers.majority());
-        let stored = majority_grant(grants.iter(), missing, servers.majority());
-        match stored.filter(|stored| is_certain && stored.value != SHARED) {
-            Some(stored) => Ok(Some(stored.holder(name))),
-            None => inspect(servers, &name).await.inspect(|_| report_progress()),
-        }
-    };
-    let holders: Vec<Option<Holder>> =
-        stream::iter(by_name).map(resolve).buffered(CONCURRENT_INSPECTIONS).try_collect().await?;
+    let lookups = stream::iter(by_name).map(|(name, grants)| listed_holder(servers, name, grants, missing));
+    let holders: Vec<Option<Holder>> = lookups.buffered(CONCURRENT_INSPECTIONS).try_collect().await?;
     Ok(holders.into_iter().flatten().collect())
+}
+
+/// Returns the holder of a lock for which the scans have found `grants`. Unless they show an exclusive grant on a
+/// majority, the lock has to be inspected.
+async fn listed_holder<I: Instance>(
+    servers: &Servers<I>,
+    name: LockName,
+    grants: Vec<StoredGrant>,
+    missing: usize,
+) -> Result<Option<Holder>> {
+    let is_certain = most_common(grants.iter()).is_some_and(|(_, copies)| copies >= servers.majority());
+    if is_certain
+        && let Some(stored) = majority_grant(grants.iter(), missing, servers.majority())
+        && stored.value != SHARED
+    {
+        return Ok(Some(stored.holder(name)));
+    }
+    let holder = inspect(servers, &name).await?;
+    report_progress();
+    Ok(holder)
 }

@@ -8,6 +8,12 @@ use lock_redis::parts::{QueueEntry, StoredGrant};
 
 use crate::rules::{Action, Grant};
 
+/// The `proposed` argument of [`Instance::end`] if no other proposal can be in flight.
+pub(crate) const NO_PROPOSAL: u64 = 0;
+
+/// The `stamp` argument of [`Instance::ask_shared`] for an action that does not use it.
+pub(crate) const NO_STAMP: u64 = 0;
+
 /// A single Redlock server, which handles requests independently of the other servers.
 ///
 /// The `Display` output identifies the server in messages. Methods take `Arc<Self>` and owned arguments because a
@@ -49,8 +55,8 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
 
     /// Like [`ask`](Self::ask), for a reader.
     ///
-    /// The `stamp` of an [`Action::Restore`] is a new number on the scale of tokens. An [`Action::End`] rejects all
-    /// proposals and stamps up to its own `stamp`.
+    /// A stamp is a timestamp in microseconds that orders a reader's restores and its release. Each [`Action::Restore`]
+    /// has a new `stamp`. An [`Action::End`] makes the server reject all proposals and restores up to its own `stamp`.
     #[doc(hidden)]
     fn ask_shared(self: Arc<Self>, _: Arc<Request>, _stamp: u64) -> impl Future<Output = Result<Vote>> + Send {
         async { Err(unsupported("shared locks")) }
@@ -171,6 +177,12 @@ pub struct Vote {
     pub answer: Answer,
     /// A lower bound on the server's uptime when the request was sent.
     pub age: Duration,
+}
+
+impl Vote {
+    pub(crate) fn is_accepted(&self) -> bool {
+        matches!(self.answer, Answer::Yes(_))
+    }
 }
 
 /// A server's response: its [decision](crate::rules::Decision) and the associated data.

@@ -17,7 +17,9 @@ impl Votes {
     /// Counts one accepting server. `is_old` is whether its uptime had reached the maximum TTL.
     pub fn add(&mut self, is_old: bool) {
         self.yes += 1;
-        self.of_old += usize::from(is_old);
+        if is_old {
+            self.of_old += 1;
+        }
     }
 
     /// Returns whether the votes form a quorum: either all `servers` accepted, or a majority accepted with sufficient

@@ -17,6 +17,7 @@ use crate::rules::TOKEN_WINDOW;
 /// Checks every server, and compares their clocks.
 pub(crate) async fn preflight<I: Instance>(servers: &Servers<I>) -> Vec<Finding> {
     let limit = servers.request_timeout();
+    // Has one permit for each server that has passed.
     let passed = &Semaphore::new(0);
     let checks = servers.instances.iter().map(|server| async move {
         // An unresponsive minority must not use up the client's timeout.
@@ -30,23 +31,14 @@ pub(crate) async fn preflight<I: Instance>(servers: &Servers<I>) -> Vec<Finding>
             findings = with_timeout(limit, Arc::clone(server).preflight()) => findings,
             () = grace_expired => unresponsive(grace),
         };
-        passed.add_permits(usize::from(refusal(&findings).is_none()));
+        if refusal(&findings).is_none() {
+            passed.add_permits(1);
+        }
         findings
     });
     let mut results = join_all(checks).await;
     report_progress();
-    let offsets =
-        servers.instances.iter().zip(&mut results).map(|(server, findings)| clock_offset(&**server, findings));
-    let offsets = join_all(offsets).await;
-    let mut known: Vec<i64> = offsets.iter().flatten().copied().collect();
-    if known.len() > 1 {
-        // The local clock breaks a tie.
-        known.extend(known.len().is_multiple_of(2).then_some(0));
-        known.sort_unstable();
-        for (findings, offset) in results.iter_mut().zip(offsets) {
-            findings.extend(offset.map(|offset| clock_finding(offset - known[known.len() / 2])));
-        }
-    }
+    compare_clocks(servers, &mut results).await;
     summarize(servers, results)
 }
 
@@ -62,7 +54,9 @@ pub(crate) async fn quick_preflight<I: Instance>(servers: &Servers<I>) -> Vec<Fi
     while passed < servers.majority()
         && let Some((index, findings)) = checks.next().await
     {
-        passed += usize::from(refusal(&findings).is_none());
+        if refusal(&findings).is_none() {
+            passed += 1;
+        }
         results[index] = findings;
     }
     // The other checks still have to release their trial locks.
@@ -79,7 +73,31 @@ fn unresponsive(limit: Duration) -> Vec<Finding> {
     vec![Finding::refused("connection", error, "")]
 }
 
-/// Returns how far the clock of a usable server is ahead of the local one, in microseconds.
+/// Adds to each server's findings how far its clock is from the median.
+async fn compare_clocks<I: Instance>(servers: &Servers<I>, results: &mut [Vec<Finding>]) {
+    let with_findings = servers.instances.iter().zip(results.iter_mut());
+    let offsets = join_all(with_findings.map(|(server, findings)| clock_offset(server.as_ref(), findings))).await;
+
+    let mut known: Vec<i64> = offsets.iter().flatten().copied().collect();
+    if known.len() < 2 {
+        return;
+    }
+    if known.len().is_multiple_of(2) {
+        // The local clock, whose offset is 0, breaks a tie.
+        known.push(0);
+    }
+    known.sort_unstable();
+    let median = known[known.len() / 2];
+
+    for (findings, offset) in results.iter_mut().zip(offsets) {
+        if let Some(offset) = offset {
+            findings.push(clock_finding(offset - median));
+        }
+    }
+}
+
+/// Returns how far the clock of a usable server is ahead of the local one, in microseconds. A failure to read it is
+/// added to the server's `findings`.
 async fn clock_offset(server: &impl Instance, findings: &mut Vec<Finding>) -> Option<i64> {
     if refusal(findings).is_some() {
         return None;
@@ -120,23 +138,40 @@ fn summarize<I: Instance>(servers: &Servers<I>, results: Vec<Vec<Finding>>) -> V
     let refusals: Vec<ErrorKind> = results.iter().filter_map(|findings| refusal(findings)).collect();
     let tolerated = total - servers.majority();
     let spare = tolerated.checked_sub(refusals.len());
-    let is_transient = refusals.iter().filter(|kind| **kind != ErrorKind::Unavailable).count() <= tolerated;
-    let mut merged = Vec::<(Vec<String>, Finding)>::new();
+    let permanent_refusals = refusals.iter().filter(|kind| **kind != ErrorKind::Unavailable).count();
+
+    let mut merged = Vec::<MergedFinding>::new();
     for (server, findings) in servers.instances.iter().zip(results) {
-        // One misconfigured server must not make an outage look permanent, nor the reverse.
-        let is_decisive = spare.is_none() && is_transient == (refusal(&findings) == Some(ErrorKind::Unavailable));
+        // Without a majority, only the refusals that show its cause are kept. One misconfigured server must not make an
+        // outage look permanent, nor one unavailable server make a misconfiguration look transient.
+        let is_unavailable = refusal(&findings) == Some(ErrorKind::Unavailable);
+        let shows_cause = if permanent_refusals > tolerated { !is_unavailable } else { is_unavailable };
+        let is_decisive = refusals.len() > tolerated && shows_cause;
+
         // Persistence does not matter: a restarted server has no vote until the locks that it lost have expired.
         for mut finding in findings.into_iter().filter(|finding| finding.check != "persistence") {
             if finding.level == Level::Refused && !is_decisive {
                 finding = to_warning(&finding, spare, servers.max_ttl);
             }
-            match merged.iter_mut().find(|(_, other)| (other.check, &other.found) == (finding.check, &finding.found)) {
-                Some((names, _)) => names.push(server.to_string()),
-                None => merged.push((vec![server.to_string()], finding)),
+            match merged.iter_mut().find(|entry| entry.matches(&finding)) {
+                Some(entry) => entry.servers.push(server.to_string()),
+                None => merged.push(MergedFinding { finding, servers: vec![server.to_string()] }),
             }
         }
     }
-    merged.into_iter().map(|(names, finding)| with_server_names(finding, &names, total)).collect()
+    merged.into_iter().map(|entry| with_server_names(entry.finding, &entry.servers, total)).collect()
+}
+
+/// A finding, and the servers that have reported it.
+struct MergedFinding {
+    finding: Finding,
+    servers: Vec<String>,
+}
+
+impl MergedFinding {
+    fn matches(&self, other: &Finding) -> bool {
+        self.finding.check == other.check && self.finding.found == other.found
+    }
 }
 
 /// Turns a refusal into a warning. `spare` is the number of further failures that would leave a majority.

@@ -21,16 +21,21 @@ pub(crate) async fn watch<I: Instance>(servers: &Servers<I>, acquirer: &Acquirer
     if what == Watching::Turn && is_queued(&claim) {
         return Arc::clone(servers.queue_server()).watch(claim, what).await;
     }
+
     let watch = |server: &Arc<I>| Arc::clone(server).watch(Arc::clone(&claim), what);
     let mut watches = servers.instances.iter().map(watch).collect::<FuturesUnordered<_>>();
     for _ in 0..servers.majority() {
         watches.next().await;
     }
-    // The lock looks free, but no client can acquire it without a quorum, and no notification reports that the missing
-    // servers are back.
-    if what == Watching::Turn && acquirer.lacks_quorum() {
+    if what != Watching::Turn {
+        return;
+    }
+
+    if acquirer.lacks_quorum() {
+        // The lock looks free, but no client can acquire it without a quorum, and no notification reports that the
+        // missing servers are back.
         sleep(NO_QUORUM_DELAY).await;
-    } else if what == Watching::Turn && claim.may_queue && claim.mode == Mode::Exclusive {
+    } else if claim.may_queue && claim.mode == Mode::Exclusive {
         // Without the queue, each release wakes all waiters.
         let delay = acquirer.collisions.delay_after_release(claim.owner);
         if !delay.is_zero() {

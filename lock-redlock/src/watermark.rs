@@ -9,7 +9,7 @@ use lock_core::{Error, ErrorKind, LockName, Page, Result};
 use tokio::time::sleep;
 
 use crate::broadcast::Servers;
-use crate::broadcast::responses::Response;
+use crate::broadcast::responses::{Response, always_usable, into_successes, never_usable};
 use crate::error::require_majority;
 use crate::instance::Instance;
 
@@ -30,23 +30,26 @@ pub(crate) async fn raise<I: Instance>(servers: &Servers<I>, name: &LockName, to
 
 /// Returns the values of at least a majority. It briefly waits for the rest, since one of them may have the only copy.
 async fn raise_everywhere<I: Instance>(servers: &Servers<I>, name: &LockName, to: u64) -> Result<Vec<u64>> {
-    let responses = servers.broadcast(|server| server.raise_watermark(name.clone(), to), is_complete, |_| true).await;
+    let responses =
+        servers.broadcast(|server| server.raise_watermark(name.clone(), to), is_complete, always_usable).await;
     require_majority(&responses).map_err(Error::with_possible_effect)?;
-    Ok(responses.into_iter().flatten().flatten().collect())
+    Ok(into_successes(responses).collect())
 }
 
 /// Deletes a watermark until no server has it, since a concurrent read restores it from any remaining copy.
 pub(crate) async fn clear<I: Instance>(servers: &Servers<I>, name: &LockName) -> Result<()> {
     let exists = |server: Arc<I>| {
+        // Raising a watermark to 0 only reads it.
         server.raise_watermark(name.clone(), 0).map(|read| match read {
-            // The value may be invalid.
+            // A stored value that is invalid causes this error, and has to be deleted too.
             Err(error) if error.kind() == ErrorKind::Denied => Ok(true),
             read => read.map(|value| value > 0),
         })
     };
     let mut context = "the watermark was not deleted, because that needs all servers";
     for _ in 0..MAX_DELETIONS {
-        if !on_all_servers(servers, exists).await.map_err(|error| error.in_context(context))?.contains(&true) {
+        let has_copy = on_all_servers(servers, exists).await.map_err(|error| error.in_context(context))?;
+        if !has_copy.contains(&true) {
             return Ok(());
         }
         context = "the watermark may be deleted on only some servers";
@@ -61,14 +64,14 @@ pub(crate) async fn clear<I: Instance>(servers: &Servers<I>, name: &LockName) ->
 pub(crate) async fn list<I: Instance>(servers: &Servers<I>, after: Option<&LockName>) -> Result<Page<LockName>> {
     let scans = join_all(servers.instances.iter().map(|server| Arc::clone(server).list_watermarks().map(Some))).await;
     require_majority(&scans)?;
-    Ok(names_after(scans.into_iter().flatten().flatten().flatten(), after))
+    Ok(names_after(into_successes(scans).flatten(), after))
 }
 
 async fn on_all_servers<I: Instance, T: Send + 'static, F: Future<Output = Result<T>> + Send + 'static>(
     servers: &Servers<I>,
     request: impl Fn(Arc<I>) -> F,
 ) -> Result<Vec<T>> {
-    let responses = servers.broadcast(request, is_complete, |_| false).await;
+    let responses = servers.broadcast(request, is_complete, never_usable).await;
     let results = servers.instances.iter().zip(responses).map(|(server, response)| {
         response.unwrap_or_else(|| Err(Error::new(ErrorKind::Unavailable, format!("{server}: no response"))))
     });

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
 use self::release_retry::ReleaseSender;
-use self::responses::{Response, collect};
+use self::responses::{Response, always_usable, collect};
 use self::tally::Tally;
 use crate::instance::{Instance, Request, Vote};
 use crate::majority::majority;
@@ -93,21 +93,23 @@ impl<I: Instance> Servers<I> {
     }
 
     /// Sends a release, a withdrawal or a force-release to all servers, and retries it in the background where it
-    /// fails. For `proposed`, see [`Instance::end`]. It skips each server for whose index `known` returns the vote.
+    /// fails. For `proposed`, see [`Instance::end`].
+    ///
+    /// `known_vote` is called with each server's index. If it returns a vote, that server gets no request.
     pub(crate) async fn broadcast_release(
         &self,
         claim: &Claim,
         action: Action,
         proposed: u64,
-        known: impl Fn(usize) -> Option<Vote>,
+        known_vote: impl Fn(usize) -> Option<Vote>,
         is_enough: impl Fn(&[Response<Vote>]) -> bool,
     ) -> Vec<Response<Vote>> {
         let request = Request::new(claim, action);
-        let send = |index: usize| match known(index) {
+        let send = |index: usize| match known_vote(index) {
             Some(vote) => Either::Left(ready(Ok(vote))),
             None => Either::Right(Arc::clone(&self.release_senders[index]).send(claim.mode, request.clone(), proposed)),
         };
-        collect(send, &self.is_slow, &self.background, self.request_timeout(), is_enough, |_| true).await
+        collect(send, &self.is_slow, &self.background, self.request_timeout(), is_enough, always_usable).await
     }
 
     /// Waits briefly for the requests in flight, and closes the connections.

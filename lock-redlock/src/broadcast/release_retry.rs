@@ -40,16 +40,21 @@ impl<I: Instance> ReleaseSender<I> {
     pub(super) async fn send(self: Arc<Self>, mode: Mode, request: Arc<Request>, proposed: u64) -> Result<Vote> {
         let result = self.send_once(mode, Arc::clone(&request), proposed).await;
         if result.is_err() && request.action != Action::TakeAway(None) {
-            let mut pending = lock(&self.pending);
-            if pending.len() < MAX_PENDING {
-                let deadline = Instant::now() + request.ttl.max(FENCE_AHEAD);
-                pending.push_back(PendingRelease { mode, request, proposed, deadline });
-            }
-            if pending.len() == 1 {
-                tokio::spawn(Arc::clone(&self).retry_pending());
-            }
+            self.schedule_retry(mode, request, proposed);
         }
         result
+    }
+
+    fn schedule_retry(self: &Arc<Self>, mode: Mode, request: Arc<Request>, proposed: u64) {
+        let mut pending = lock(&self.pending);
+        if pending.len() < MAX_PENDING {
+            let deadline = Instant::now() + request.ttl.max(FENCE_AHEAD);
+            pending.push_back(PendingRelease { mode, request, proposed, deadline });
+        }
+        // The task runs as long as any release is pending, so only the first one starts it.
+        if pending.len() == 1 {
+            tokio::spawn(Arc::clone(self).retry_pending());
+        }
     }
 
     async fn send_once(&self, mode: Mode, request: Arc<Request>, proposed: u64) -> Result<Vote> {
@@ -64,9 +69,12 @@ impl<I: Instance> ReleaseSender<I> {
         sleep(RETRY_DELAY).await;
         loop {
             let Some(next) = lock(&self.pending).front().cloned() else { return };
-            if Instant::now() < next.deadline && self.send_once(next.mode, next.request, next.proposed).await.is_err() {
-                sleep(RETRY_DELAY).await;
-                continue;
+            if Instant::now() < next.deadline {
+                let result = self.send_once(next.mode, next.request, next.proposed).await;
+                if result.is_err() {
+                    sleep(RETRY_DELAY).await;
+                    continue;
+                }
             }
             let mut pending = lock(&self.pending);
             pending.pop_front();

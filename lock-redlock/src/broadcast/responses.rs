@@ -22,12 +22,29 @@ const SLOW_SERVER_TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) type Response<T> = Option<Result<T>>;
 
 pub(crate) fn successes<T>(responses: &[Response<T>]) -> impl Iterator<Item = &T> + Clone {
-    responses.iter().flatten().flatten()
+    responses.iter().flatten().filter_map(|result| result.as_ref().ok())
 }
 
-/// Calls `send` with the index of each server, and collects responses until `is_enough` accepts them, `timeout`
-/// expires, or a majority has responded and all other servers are slow. Once `is_usable` accepts the responses of a
-/// majority, the other servers get only [`SLOW_SERVER_TIMEOUT`].
+pub(crate) fn into_successes<T>(responses: Vec<Response<T>>) -> impl Iterator<Item = T> {
+    responses.into_iter().flatten().filter_map(Result::ok)
+}
+
+/// The `is_usable` of a caller that can work with the responses of any majority.
+pub(crate) fn always_usable<T>(_: &[Response<T>]) -> bool {
+    true
+}
+
+/// The `is_usable` of a caller that needs the responses of all servers.
+pub(crate) fn never_usable<T>(_: &[Response<T>]) -> bool {
+    false
+}
+
+/// Calls `send` with the index of each server, and collects the responses until one of these happens:
+///
+/// - `is_enough` returns true, because further responses would not change the result.
+/// - A majority has responded, and all other servers are known to be slow.
+/// - `timeout` expires. Once a majority has responded and `is_usable` returns true, the caller can work with what it
+///   has, so the other servers get at most [`SLOW_SERVER_TIMEOUT`].
 pub(super) async fn collect<T: Send + 'static, F: Future<Output = Result<T>> + Send + 'static>(
     send: impl Fn(usize) -> F,
     is_slow: &[Arc<AtomicBool>],
@@ -42,15 +59,15 @@ pub(super) async fn collect<T: Send + 'static, F: Future<Output = Result<T>> + S
     let mut in_flight = InFlight { requests: requests.collect(), background };
     let mut responses: Vec<Response<T>> = is_slow.iter().map(|_| None).collect();
     let mut timer = pin!(sleep(timeout));
+
     while !is_enough(&responses) {
-        let pending = || is_slow.iter().zip(&responses).filter(|(_, response)| response.is_none());
         let has_majority = successes(&responses).count() >= majority(responses.len());
         let has_result = has_majority && is_usable(&responses);
         if has_result {
             let deadline = timer.deadline().min(Instant::now() + SLOW_SERVER_TIMEOUT);
             timer.as_mut().reset(deadline);
         }
-        if has_majority && pending().all(|(is_slow, _)| is_slow.load(Ordering::Relaxed)) {
+        if has_majority && flags_of_pending(is_slow, &responses).all(|flag| flag.load(Ordering::Relaxed)) {
             break;
         }
         tokio::select! {
@@ -65,12 +82,22 @@ pub(super) async fn collect<T: Send + 'static, F: Future<Output = Result<T>> + S
                     timer.as_mut().reset(Instant::now() + (timeout - idle));
                     continue;
                 }
-                pending().for_each(|(is_slow, _)| is_slow.store(true, Ordering::Relaxed));
+                for flag in flags_of_pending(is_slow, &responses) {
+                    flag.store(true, Ordering::Relaxed);
+                }
                 break;
             }
         }
     }
     responses
+}
+
+/// Returns the `is_slow` flags of the servers that have not responded.
+fn flags_of_pending<'a, T>(
+    is_slow: &'a [Arc<AtomicBool>],
+    responses: &[Response<T>],
+) -> impl Iterator<Item = &'a Arc<AtomicBool>> {
+    is_slow.iter().zip(responses).filter(|(_, response)| response.is_none()).map(|(flag, _)| flag)
 }
 
 /// The requests of one broadcast. When it is dropped, even by a cancelled caller, they complete in the background.

@@ -22,6 +22,13 @@ pub(crate) struct Tally<'a> {
     pub(super) drift: f64,
 }
 
+/// A server that would grant the lock for a token above `fence`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ReportedFence {
+    fence: u64,
+    uptime: Duration,
+}
+
 impl<'a> Tally<'a> {
     fn votes(self) -> impl Iterator<Item = &'a Vote> + Clone {
         successes(self.responses)
@@ -33,7 +40,7 @@ impl<'a> Tally<'a> {
 
     pub(crate) fn accepted(self) -> Votes {
         let mut accepted = Votes::default();
-        for vote in self.votes().filter(|vote| matches!(vote.answer, Answer::Yes(_))) {
+        for vote in self.votes().filter(|vote| vote.is_accepted()) {
             accepted.add(vote.age >= self.max_ttl);
         }
         accepted
@@ -41,6 +48,11 @@ impl<'a> Tally<'a> {
 
     pub(crate) fn has_quorum(self) -> bool {
         self.accepted().is_quorum(self.responses.len())
+    }
+
+    /// Returns whether a majority has accepted. Unlike a quorum, this includes servers that have recently restarted.
+    pub(crate) fn is_accepted_by_majority(self) -> bool {
+        self.accepted().yes >= self.majority()
     }
 
     /// Returns whether so many servers have rejected the request that no majority can accept it.
@@ -52,17 +64,27 @@ impl<'a> Tally<'a> {
     /// Returns whether the pending responses can no longer change the result.
     pub(crate) fn is_decided(self) -> bool {
         let pending = self.responses.iter().filter(|response| response.is_none()).count();
-        if pending == 0 || self.has_quorum() {
-            return pending == 0 || self.agrees_on_ttl();
+        if pending == 0 {
+            return true;
         }
-        // The request has failed once a majority has responded, and either another token is needed or other clients
-        // hold too many servers.
+        if self.has_quorum() {
+            return self.agrees_on_ttl();
+        }
+
         let accepted = self.accepted();
         let at_best = Votes { yes: accepted.yes + pending, of_old: accepted.of_old + pending };
-        let may_be_free = accepted.yes + self.fences().count() + pending;
-        !at_best.is_quorum(self.responses.len())
-            && self.votes().count() >= self.majority()
-            && if self.needs_another_token() { self.agrees_on_next_token() } else { may_be_free < self.majority() }
+        let can_reach_quorum = at_best.is_quorum(self.responses.len());
+        if can_reach_quorum || self.votes().count() < self.majority() {
+            return false;
+        }
+
+        // The request has failed. The cause is known if another token is needed, or other clients hold too many
+        // servers.
+        if self.needs_another_token() {
+            return self.agrees_on_next_token();
+        }
+        let possibly_free = accepted.yes + self.fences().count() + pending;
+        possibly_free < self.majority()
     }
 
     /// Returns the grant's remaining TTL on the servers that form the quorum, longest first.
@@ -88,13 +110,17 @@ impl<'a> Tally<'a> {
     /// longer TTL on one server, and a pending response could report more time.
     fn agrees_on_ttl(self) -> bool {
         let ttls = self.quorum_ttls();
-        ttls.first().zip(ttls.last()).is_none_or(|(longest, shortest)| *shortest > *longest / 2)
+        match (ttls.first(), ttls.last()) {
+            (Some(&longest), Some(&shortest)) => shortest > longest / 2,
+            _ => true,
+        }
     }
 
-    /// Returns the fence and the uptime of each server that would grant the lock for a higher token.
-    fn fences(self) -> impl Iterator<Item = (u64, Duration)> {
-        let below = |vote: &Vote| if let Answer::Below(fence) = vote.answer { Some((fence, vote.age)) } else { None };
-        self.votes().filter_map(below)
+    fn fences(self) -> impl Iterator<Item = ReportedFence> {
+        self.votes().filter_map(|vote| match vote.answer {
+            Answer::Below(fence) => Some(ReportedFence { fence, uptime: vote.age }),
+            _ => None,
+        })
     }
 
     /// Returns whether a quorum could grant the lock for another token.
@@ -118,32 +144,44 @@ impl<'a> Tally<'a> {
         let mut fences = self.fences().collect::<Vec<_>>();
         fences.sort_unstable();
         let mut votes = self.accepted();
-        let sufficient = fences.iter().find(|(_, uptime)| {
-            votes.add(*uptime >= self.max_ttl);
-            votes.is_quorum(self.responses.len())
-        });
-        sufficient.or(fences.last()).map_or(0, |(fence, _)| *fence)
+        for reported in &fences {
+            votes.add(reported.uptime >= self.max_ttl);
+            if votes.is_quorum(self.responses.len()) {
+                return reported.fence;
+            }
+        }
+        fences.last().map_or(0, |highest| highest.fence)
+    }
+
+    /// Returns the time of each server that has rejected the token as too far from its clock.
+    fn reported_times(self) -> impl Iterator<Item = u64> {
+        self.votes().filter_map(|vote| match vote.answer {
+            Answer::OffTime(time) => Some(time),
+            _ => None,
+        })
     }
 
     /// Returns the servers' time, if a majority has rejected the token as too far from it.
     pub(crate) fn server_time(self) -> Option<u64> {
-        let time = |vote: &Vote| if let Answer::OffTime(time) = vote.answer { Some(time) } else { None };
-        let mut times = self.votes().filter_map(time).collect::<Vec<_>>();
+        let mut times = self.reported_times().collect::<Vec<_>>();
+        if times.len() < self.majority() {
+            return None;
+        }
         times.sort_unstable();
         // The median ignores a wrong clock.
-        (times.len() >= self.majority()).then(|| times[times.len() / 2])
+        Some(times[times.len() / 2])
     }
 
     /// Returns a time that more servers accept, if a minority has narrowly rejected `token` and no quorum is left.
     pub(crate) fn compromise_time(self, token: u64) -> Option<u64> {
-        let half = micros(TOKEN_WINDOW) / 2;
-        let nearer = |vote: &Vote| match vote.answer {
-            Answer::OffTime(time) if (2 * half..3 * half).contains(&time.abs_diff(token)) => {
-                Some(token.clamp(time.saturating_sub(half), time + half))
-            }
-            _ => None,
-        };
-        self.votes().find_map(nearer).filter(|_| self.contention().is_none())
+        let window = micros(TOKEN_WINDOW);
+        let half_window = window / 2;
+        let narrow_miss = window..window + half_window;
+        let server_time = self.reported_times().find(|time| narrow_miss.contains(&time.abs_diff(token)))?;
+        if self.contention().is_some() {
+            return None;
+        }
+        Some(token.clamp(server_time.saturating_sub(half_window), server_time + half_window))
     }
 
     /// Returns, for each vote, the conflicting grant that the server reported.
@@ -156,10 +194,15 @@ impl<'a> Tally<'a> {
         self.conflicts().flatten().any(|stored| stored.value == SHARED)
     }
 
+    /// Returns the conflicting grant that a majority stores, if there is one.
+    fn majority_conflict(self) -> Option<&'a StoredGrant> {
+        let (grant, copies) = most_common(self.conflicts().flatten())?;
+        if copies >= self.majority() { Some(grant) } else { None }
+    }
+
     /// Returns whether some servers accepted this claim and no other claim has a majority, so that the lock is free.
     pub(crate) fn is_split(self) -> bool {
-        let rival = most_common(self.conflicts().flatten());
-        self.accepted().yes > 0 && rival.is_none_or(|(_, copies)| copies < self.majority())
+        self.accepted().yes > 0 && self.majority_conflict().is_none()
     }
 
     /// Describes the contention, if a majority has responded and other clients hold the lock or compete for it.
@@ -167,20 +210,25 @@ impl<'a> Tally<'a> {
         let is_held = self.conflicts().any(|stored| stored.is_some());
         // Each proposal exceeds all earlier tokens. So a higher fence shows that other clients have made proposals in
         // the meantime, and have withdrawn them as this claim does.
-        let was_outbid = self.needs_another_token() && self.server_time().is_none();
-        if self.votes().count() < self.majority() || !(is_held || was_outbid) {
+        let has_competitors = self.needs_another_token() && self.server_time().is_none();
+        if self.votes().count() < self.majority() || !(is_held || has_competitors) {
             return None;
         }
-        // The caller should retry when a majority is free. Grants without an expiry are left out.
-        let ttls = self.conflicts().filter_map(|stored| stored.map_or(Some(Duration::ZERO), |stored| stored.left));
-        let mut ttls = ttls.collect::<Vec<_>>();
-        ttls.sort_unstable();
         let mut contention = Contention::new();
-        contention.retry_after = ttls.get(self.majority() - 1).copied().filter(|ttl| !ttl.is_zero());
-        contention.token = most_common(self.conflicts().flatten())
-            .filter(|(_, copies)| *copies >= self.majority())
-            .and_then(|(stored, _)| stored.token());
+        contention.retry_after = self.time_until_majority_is_free().filter(|time| !time.is_zero());
+        contention.token = self.majority_conflict().and_then(StoredGrant::token);
         Some(contention)
+    }
+
+    /// Returns `None` if too many of the conflicting grants have no expiry.
+    fn time_until_majority_is_free(self) -> Option<Duration> {
+        let free_after = self.conflicts().filter_map(|conflict| match conflict {
+            Some(grant) => grant.left,
+            None => Some(Duration::ZERO),
+        });
+        let mut free_after = free_after.collect::<Vec<_>>();
+        free_after.sort_unstable();
+        free_after.get(self.majority() - 1).copied()
     }
 }
 

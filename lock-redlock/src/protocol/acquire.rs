@@ -1,4 +1,7 @@
 //! Proposes tokens until a quorum grants one, and withdraws the proposals if none does.
+//!
+//! A proposal is an acquire request with a token that the client has chosen. A server accepts it if the lock is free,
+//! and the token is above the server's fence and near its clock. Each round sends one proposal to all servers.
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -14,14 +17,27 @@ use crate::broadcast::Servers;
 use crate::broadcast::responses::Response;
 use crate::broadcast::tally::Tally;
 use crate::error::no_quorum;
-use crate::instance::{Answer, Instance, Vote};
+use crate::instance::{Instance, NO_PROPOSAL, Vote};
 use crate::rules::{self, Action};
 
 /// The maximum number of proposals in one call. A rejected token or a split vote causes a retry.
 const MAX_ROUNDS: u32 = 6;
 
-/// The same for a reader, which must not fail merely because other readers have higher tokens.
+/// A reader retries a rejected token more often: it must not fail merely because other readers have higher tokens.
 const MAX_READER_ROUNDS: u32 = 16;
+
+/// The result of trying to acquire a lock.
+pub(crate) struct Outcome {
+    pub(crate) attempt: Attempt,
+    /// Whether any server has rejected a proposal because of readers.
+    pub(crate) has_readers: bool,
+}
+
+/// A proposal without a quorum, which some servers may store.
+struct FailedProposal {
+    proposal: rules::Grant,
+    votes: Vec<Response<Vote>>,
+}
 
 pub(crate) struct Acquirer<I> {
     servers: Arc<Servers<I>>,
@@ -41,75 +57,97 @@ impl<I: Instance> Acquirer<I> {
         self.lacks_quorum.load(Ordering::Relaxed)
     }
 
-    /// Tries to acquire the lock. Sets `has_readers` if any server reports readers.
-    pub(crate) async fn acquire(&self, claim: &Claim, has_readers: &mut bool) -> Result<Attempt> {
-        let attempt = self.propose(claim, has_readers).await;
-        self.lacks_quorum.store(attempt.is_err(), Ordering::Relaxed);
-        attempt
+    /// Tries to acquire the lock.
+    pub(crate) async fn acquire(&self, claim: &Claim) -> Result<Outcome> {
+        let result = self.propose(claim).await;
+        self.lacks_quorum.store(result.is_err(), Ordering::Relaxed);
+        result
     }
 
-    async fn propose(&self, claim: &Claim, has_readers: &mut bool) -> Result<Attempt> {
+    async fn propose(&self, claim: &Claim) -> Result<Outcome> {
         let servers = &*self.servers;
-        let above = claim.above.map_or(0, FencingToken::as_u64);
-        let next_token = |fence: u64| self.tokens.next(claim.owner, above.max(fence).max(self.token_floor()));
-        // A retry finds its earlier grant by the token.
-        let granted = claim.token.map(FencingToken::as_u64);
-        let mut token = granted.unwrap_or_else(|| next_token(0));
-        let mut fence = 0;
-        let mut failed = Vec::new();
-        let mut backoff = None;
         let is_reader = claim.mode == Mode::Shared;
         let rounds = if is_reader { MAX_READER_ROUNDS } else { MAX_ROUNDS };
+        // A retry finds its earlier grant by the token.
+        let earlier_token = claim.token.map(FencingToken::as_u64);
+
+        let mut fence = 0;
+        let mut token = earlier_token.unwrap_or_else(|| self.next_token(claim, fence));
+        let mut to_withdraw = Vec::new();
+        let mut backoff = None;
+        let mut has_readers = false;
         for round in 1..=rounds {
             let sent = Instant::now();
             let proposal = rules::Grant { owner: claim.owner, token };
-            // The call may then still wait for an unresponsive server, which says nothing about the round trip.
+            // The round trip ends when a majority has responded, which is when `is_usable` is first called. The
+            // broadcast can take longer, if it waits for an unresponsive server.
             let majority_responded = OnceLock::new();
             let is_usable = |tally: Tally<'_>| {
                 majority_responded.get_or_init(Instant::now);
                 tally.has_quorum() || tally.needs_another_token() || tally.contention().is_some()
             };
             let (votes, gate) =
-                self.restores.vote_and_prepare(servers, claim, Action::Acquire(proposal), is_usable).await;
+                self.restores.broadcast_and_prepare(servers, claim, Action::Acquire(proposal), is_usable).await;
             let tally = servers.tally(&votes);
-            // The floor of a restarted server is known only after its first vote.
-            if tally.has_quorum() && (granted == Some(token) || token > self.token_floor()) {
+
+            // The floor of a restarted server is known only after its first vote, so a new token is checked again.
+            if tally.has_quorum() && (earlier_token == Some(token) || token > self.token_floor()) {
                 self.restores.start(claim.owner, gate);
-                return Ok(Attempt::Granted(Grant::new(FencingToken::new(token)?, tally.safe_ttl())));
+                let grant = Grant::new(FencingToken::new(token)?, tally.safe_ttl());
+                return Ok(Outcome { attempt: Attempt::Granted(grant), has_readers });
             }
-            self.collisions.record_round_trip(*majority_responded.get_or_init(Instant::now) - sent);
-            *has_readers |= tally.has_readers();
+
+            let round_trip = *majority_responded.get_or_init(Instant::now) - sent;
+            self.collisions.record_round_trip(round_trip);
+            has_readers |= tally.has_readers();
+            let is_outside_window = tally.server_time().is_some();
+            // Withdrawing a token that is outside the window would only raise the fence out of reach.
+            if !is_outside_window || tally.accepted().yes > 0 {
+                to_withdraw.push(FailedProposal { proposal, votes: votes.clone() });
+            }
+
+            // The next token depends on the servers' time and on their fences.
             let better_time = tally.server_time().or_else(|| tally.compromise_time(token));
             if let Some(time) = better_time {
                 self.tokens.adjust_clock(time);
             }
-            // Withdrawing a token that is outside the window would only raise the fence out of reach.
-            if tally.server_time().is_none() || tally.accepted().yes > 0 {
-                failed.push((proposal, votes.clone()));
-            }
             // If exceeding a fence took the token outside the window, only a minority had that fence.
-            fence = if tally.server_time().is_some() { 0 } else { fence.max(tally.fence()) };
+            fence = if is_outside_window { 0 } else { fence.max(tally.fence()) };
             // Short-lived or rejected readers raise the fence faster than a distant client can follow.
-            if round > 1 && fence >= token && (is_reader || has_intent(claim.place.as_ref())) {
+            let competes_with_readers = is_reader || has_intent(claim);
+            if competes_with_readers && round > 1 && fence >= token {
                 fence = self.tokens.ahead_of(fence, sent.elapsed());
             }
-            if round == rounds || !(tally.has_quorum() || tally.needs_another_token() || better_time.is_some()) {
-                join_all(failed.drain(..).map(|(proposal, votes)| self.withdraw(claim, proposal, votes))).await;
-                let contention = tally.contention().ok_or_else(|| no_quorum(servers, &votes))?;
-                if is_reader && tally.needs_another_token() {
-                    let message =
-                        format!("other clients proposed higher fencing tokens {rounds} times in a row; retry");
-                    return Err(Error::new(ErrorKind::Unavailable, message));
-                }
-                if round >= MAX_ROUNDS || !tally.is_split() {
-                    return Ok(Attempt::Contended(contention));
-                }
-                let backoff = backoff.get_or_insert_with(|| self.collisions.split_backoff());
-                sleep(backoff.advance().mul_f64(fastrand::f64())).await;
+
+            // A quorum at this point means that the token was not above the floor.
+            let is_token_at_fault = tally.has_quorum() || tally.needs_another_token() || better_time.is_some();
+            if is_token_at_fault && round < rounds {
+                token = self.next_token(claim, fence);
+                continue;
             }
-            token = next_token(fence);
+
+            join_all(to_withdraw.drain(..).map(|failed| self.withdraw(claim, failed))).await;
+            let contention = tally.contention().ok_or_else(|| no_quorum(servers, &votes))?;
+            if is_reader && tally.needs_another_token() {
+                let message = format!("other clients proposed higher fencing tokens {rounds} times in a row; retry");
+                return Err(Error::new(ErrorKind::Unavailable, message));
+            }
+            if round >= MAX_ROUNDS || !tally.is_split() {
+                return Ok(Outcome { attempt: Attempt::Contended(contention), has_readers });
+            }
+
+            // After a split vote, the lock is free. A random delay separates this claim from its competitors.
+            let max_delay = backoff.get_or_insert_with(|| self.collisions.split_backoff()).advance();
+            sleep(max_delay.mul_f64(fastrand::f64())).await;
+            token = self.next_token(claim, fence);
         }
         unreachable!("the last round returns")
+    }
+
+    /// Returns a token that exceeds `fence`, the tokens that the claim has seen, and those lost in restarts.
+    fn next_token(&self, claim: &Claim, fence: u64) -> u64 {
+        let highest_seen = claim.above.map_or(0, FencingToken::as_u64);
+        self.tokens.next(claim.owner, highest_seen.max(fence).max(self.token_floor()))
     }
 
     /// Returns an upper bound for the tokens that all servers have lost in restarts.
@@ -122,17 +160,18 @@ impl<I: Instance> Acquirer<I> {
     }
 
     /// Removes a failed proposal from the servers that may store it, and waits for those that accepted it.
-    async fn withdraw(&self, claim: &Claim, proposal: rules::Grant, votes: Vec<Response<Vote>>) {
+    async fn withdraw(&self, claim: &Claim, failed: FailedProposal) {
+        let FailedProposal { proposal, votes } = failed;
         self.tokens.record_withdrawal(proposal);
-        let accepted = |vote: &Response<Vote>| matches!(vote, Some(Ok(Vote { answer: Answer::Yes(_), .. })));
+        let accepted = |vote: &Response<Vote>| matches!(vote, Some(Ok(vote)) if vote.is_accepted());
         let is_enough = |responses: &[Response<Vote>]| {
             votes.iter().zip(responses).all(|(vote, response)| !accepted(vote) || response.is_some())
         };
-        // An earlier request of an unsure claim can still arrive at a server that has rejected this one.
+        // A server that has rejected the proposal is skipped, unless an earlier request of the claim can still arrive.
         let rejection = |index: usize| match &votes[index] {
-            Some(Ok(vote)) if !claim.unsure && !matches!(vote.answer, Answer::Yes(_)) => Some(vote.clone()),
+            Some(Ok(vote)) if !claim.unsure && !vote.is_accepted() => Some(vote.clone()),
             _ => None,
         };
-        self.servers.broadcast_release(claim, Action::Withdraw(proposal), 0, rejection, is_enough).await;
+        self.servers.broadcast_release(claim, Action::Withdraw(proposal), NO_PROPOSAL, rejection, is_enough).await;
     }
 }

@@ -11,7 +11,7 @@ use lock_core::internal::{Backoff, lock};
 /// The shortest round trip that is assumed. Below it, the scheduling of the clients matters more than the network.
 const MIN_ROUND_TRIP: Duration = Duration::from_millis(2);
 
-/// The longest one. It keeps the delays below the core's interval between polls.
+/// The longest round trip that is assumed. It keeps the delays below the core's interval between polls.
 const MAX_ROUND_TRIP: Duration = Duration::from_millis(250);
 
 /// The upper bound of any delay.
@@ -20,7 +20,13 @@ const MAX_DELAY: Duration = Duration::from_secs(1);
 /// The upper bound of a waiter's delay in round trips. That is enough to separate a few dozen waiters.
 const MAX_ROUND_TRIPS: u32 = 32;
 
-/// How many waiters are remembered. The backend does not learn when one gives up, so all are then forgotten.
+/// The backoff after split votes grows to this many round trips, within the two limits below.
+const SPLIT_ROUND_TRIPS: u32 = 4;
+const MIN_SPLIT_LIMIT: Duration = Duration::from_millis(32);
+const MAX_SPLIT_LIMIT: Duration = Duration::from_millis(500);
+
+/// How many waiters are remembered. The backend is not notified when a waiter gives up, so at this limit it forgets
+/// all of them.
 const MAX_WAITERS: usize = 1024;
 
 #[derive(Default)]
@@ -42,11 +48,12 @@ impl Collisions {
     /// Returns the upper bounds of the random delays after the split votes of one call.
     pub(super) fn split_backoff(&self) -> Backoff {
         let round_trip = self.round_trip();
-        Backoff::new(round_trip, (round_trip * 4).clamp(MIN_ROUND_TRIP * 16, MAX_DELAY / 2))
+        let limit = (round_trip * SPLIT_ROUND_TRIPS).clamp(MIN_SPLIT_LIMIT, MAX_SPLIT_LIMIT);
+        Backoff::new(round_trip, limit)
     }
 
-    /// Returns how long a waiter lets a lock that has become free wait. That is zero the first time. If the waiter is
-    /// woken again, another one was faster, and the delay grows.
+    /// Returns how long a waiter delays its proposal after a release. The first delay is zero. If the waiter is woken
+    /// again, another waiter was faster, and the delay grows.
     pub(crate) fn delay_after_release(&self, waiter: OwnerId) -> Duration {
         let round_trip = self.round_trip();
         let first = Backoff::after_immediate_retry(round_trip * 2, MAX_DELAY.min(round_trip * MAX_ROUND_TRIPS));
@@ -54,6 +61,7 @@ impl Collisions {
         if waiters.len() == MAX_WAITERS {
             waiters.clear();
         }
-        waiters.entry(waiter).or_insert(first).advance().mul_f64(fastrand::f64())
+        let max_delay = waiters.entry(waiter).or_insert(first).advance();
+        max_delay.mul_f64(fastrand::f64())
     }
 }

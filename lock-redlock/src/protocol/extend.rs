@@ -10,15 +10,19 @@ use crate::rules::{Action, Grant};
 pub(crate) async fn extend<I: Instance>(servers: &Servers<I>, restores: &Restores, claim: &Claim) -> Result<Extension> {
     let Some(token) = claim.token.map(FencingToken::as_u64) else { return Ok(Extension::Lost) };
     let action = Action::Extend(Grant { owner: claim.owner, token });
-    let (responses, gate) = restores.vote_and_prepare(servers, claim, action, |tally| tally.has_quorum()).await;
+    let (responses, gate) = restores.broadcast_and_prepare(servers, claim, action, |tally| tally.has_quorum()).await;
     let tally = servers.tally(&responses);
+
     // Recently restarted servers count here. Once the grant is back on all servers, a retry succeeds unanimously.
-    if tally.accepted().yes >= servers.majority() {
+    if tally.is_accepted_by_majority() {
         restores.start(claim.owner, gate);
     }
     if tally.has_quorum() {
         let ttl = tally.safe_ttl();
-        return Ok(claim.place.clone().map_or(Extension::extended(ttl), |place| Extension::extended_at(ttl, place)));
+        return match &claim.place {
+            Some(place) => Ok(Extension::extended_at(ttl, place.clone())),
+            None => Ok(Extension::extended(ttl)),
+        };
     }
     if tally.is_rejected() { Ok(Extension::Lost) } else { Err(no_quorum(servers, &responses)) }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use lock_core::{Attempt, Claim, Contention, Result};
 use lock_redis::parts::QueueState;
 
-use super::acquire::Acquirer;
+use super::acquire::{Acquirer, Outcome};
 use crate::broadcast::Servers;
 use crate::instance::Instance;
 
@@ -17,46 +17,55 @@ pub(crate) async fn acquire_in_turn<I: Instance>(
     servers: &Servers<I>,
     acquirer: &Acquirer<I>,
     claim: &Claim,
-    has_readers: &mut bool,
-) -> Result<Attempt> {
-    let server = &**servers.queue_server();
-    let Some(entry) = server.enter_queue(claim, false).await else {
-        return match acquirer.acquire(claim, has_readers).await? {
-            Attempt::Contended(contention) => Ok(enqueue(server, claim.clone(), contention).await),
-            granted @ Attempt::Granted(_) => Ok(granted),
-        };
+) -> Result<Outcome> {
+    let server = servers.queue_server().as_ref();
+    // Only a client that has waited for this lock recently is still subscribed, and so joins the queue here.
+    let may_subscribe = false;
+    let Some(entry) = server.enter_queue(claim, may_subscribe).await else {
+        let mut outcome = acquirer.acquire(claim).await?;
+        if let Attempt::Contended(contention) = outcome.attempt {
+            outcome.attempt = enqueue(server, claim.clone(), contention).await;
+        }
+        return Ok(outcome);
     };
-    // The holder that this server reports may be a proposal. If all waiters made one too, they would keep colliding.
+
+    // The holder that this server reports may be only a proposal. If all waiters proposed too, they would keep
+    // colliding, so only those at the front of the queue do.
     let may_have_grant = claim.unsure || claim.token.is_some();
     if entry.state == QueueState::Reserved || (entry.state == QueueState::HeldWithWaiters && !may_have_grant) {
         let mut contention = Contention::new().with_place(entry.place);
         contention.retry_after = entry.retry_after;
-        return Ok(Attempt::Contended(contention));
+        return Ok(Outcome { attempt: Attempt::Contended(contention), has_readers: false });
     }
+
     let mut queued = claim.clone();
     queued.place = Some(entry.place.clone());
     // Even if this server reports a holder, the majority may have released that grant.
-    match acquirer.acquire(claim, has_readers).await {
-        Ok(Attempt::Granted(grant)) => Ok(Attempt::Granted(grant.with_place(entry.place))),
-        Ok(Attempt::Contended(mut contention)) if entry.state == QueueState::Announced => {
-            // The proposal may have overtaken the release. The waiter keeps its turn for another one.
-            contention.retry_after = Some(Duration::ZERO);
-            Ok(Attempt::Contended(contention.with_place(entry.place)))
-        }
-        Ok(Attempt::Contended(contention)) if entry.state != QueueState::Free => {
-            Ok(Attempt::Contended(contention.with_place(entry.place)))
-        }
-        Ok(Attempt::Contended(contention)) => Ok(enqueue(server, queued, contention).await),
+    let mut outcome = match acquirer.acquire(claim).await {
+        Ok(outcome) => outcome,
         Err(error) => {
             server.leave_queue(&queued).await;
-            Err(error)
+            return Err(error);
         }
-    }
+    };
+    outcome.attempt = match outcome.attempt {
+        Attempt::Granted(grant) => Attempt::Granted(grant.with_place(entry.place)),
+        Attempt::Contended(contention) if entry.state == QueueState::Free => enqueue(server, queued, contention).await,
+        Attempt::Contended(mut contention) => {
+            if entry.state == QueueState::Announced {
+                // The proposal may have overtaken the release. The waiter keeps its turn, and retries immediately.
+                contention.retry_after = Some(Duration::ZERO);
+            }
+            Attempt::Contended(contention.with_place(entry.place))
+        }
+    };
+    Ok(outcome)
 }
 
 /// Gives a rejected claim a place in the queue, if `server` agrees that the claim has to wait.
 async fn enqueue<I: Instance>(server: &I, mut claim: Claim, mut contention: Contention) -> Attempt {
-    match server.enter_queue(&claim, true).await {
+    let may_subscribe = true;
+    match server.enter_queue(&claim, may_subscribe).await {
         // No release on this server would wake the waiter, so it watches the majority instead.
         Some(entry) if entry.state == QueueState::Free => {
             claim.place = Some(entry.place);
@@ -64,7 +73,10 @@ async fn enqueue<I: Instance>(server: &I, mut claim: Claim, mut contention: Cont
         }
         Some(entry) => {
             contention.place = Some(entry.place);
-            contention.retry_after = contention.retry_after.into_iter().chain(entry.retry_after).min();
+            contention.retry_after = match (contention.retry_after, entry.retry_after) {
+                (Some(expiry), Some(check)) => Some(expiry.min(check)),
+                (expiry, check) => expiry.or(check),
+            };
         }
         None => {}
     }

@@ -4,10 +4,9 @@ use lock_core::{Claim, FencingToken, LockName, Mode, Release, Result};
 use super::restore::Restores;
 use super::token_generator::TokenGenerator;
 use crate::broadcast::Servers;
-use crate::broadcast::tally::Tally;
 use crate::error::no_quorum;
 use crate::inspect;
-use crate::instance::Instance;
+use crate::instance::{Instance, NO_PROPOSAL};
 use crate::rules::{Action, Grant};
 
 pub(crate) async fn release<I: Instance>(
@@ -17,9 +16,16 @@ pub(crate) async fn release<I: Instance>(
     claim: &Claim,
 ) -> Result<Release> {
     restores.stop(claim.owner);
-    // If a call got no response, its proposals may still be in flight.
-    let proposed = if claim.unsure || claim.token.is_none() { tokens.highest_token() } else { 0 };
-    let proposed = if claim.mode == Mode::Shared { proposed.max(tokens.highest_stamp()) } else { proposed };
+
+    let mut proposed = NO_PROPOSAL;
+    if claim.unsure || claim.token.is_none() {
+        // If a call got no response, its proposals may still be in flight.
+        proposed = tokens.highest_token();
+    }
+    if claim.mode == Mode::Shared {
+        // A reader's restores may be in flight too.
+        proposed = proposed.max(tokens.highest_stamp());
+    }
     let token = claim.token.map_or(0, FencingToken::as_u64);
     send(servers, claim, Action::End(Grant { owner: claim.owner, token }), proposed).await
 }
@@ -42,16 +48,20 @@ pub(crate) async fn force_release<I: Instance>(
             return Ok(Release::NotHeld);
         }
     }
-    send(servers, &claim, Action::TakeAway(only.map(FencingToken::as_u64)), 0).await
+    send(servers, &claim, Action::TakeAway(only.map(FencingToken::as_u64)), NO_PROPOSAL).await
 }
 
 async fn send<I: Instance>(servers: &Servers<I>, claim: &Claim, action: Action, proposed: u64) -> Result<Release> {
     // Waiting for a quorum lets the next claim acquire the lock. Without one, any majority still confirms the release.
-    let is_final = |tally: Tally<'_>| tally.has_quorum() || tally.is_rejected();
-    let responses =
-        servers.broadcast_release(claim, action, proposed, |_| None, |so_far| is_final(servers.tally(so_far))).await;
+    let is_enough = |responses: &[_]| {
+        let tally = servers.tally(responses);
+        tally.has_quorum() || tally.is_rejected()
+    };
+    let no_known_vote = |_| None;
+    let responses = servers.broadcast_release(claim, action, proposed, no_known_vote, is_enough).await;
+
     let tally = servers.tally(&responses);
-    if tally.has_quorum() || tally.accepted().yes >= servers.majority() {
+    if tally.has_quorum() || tally.is_accepted_by_majority() {
         return Ok(Release::Released);
     }
     if tally.is_rejected() { Ok(Release::NotHeld) } else { Err(no_quorum(servers, &responses)) }

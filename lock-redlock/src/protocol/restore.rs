@@ -1,4 +1,7 @@
 //! Copies a grant to the servers that lack it, so that its holder does not depend on a bare majority.
+//!
+//! A task is spawned for each server that rejects an acquire or an extension. It waits at a [`RestoreGate`], which
+//! opens only if a majority has accepted the request.
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
@@ -13,17 +16,26 @@ use super::token_generator::TokenGenerator;
 use crate::broadcast::Servers;
 use crate::broadcast::responses::Response;
 use crate::broadcast::tally::Tally;
-use crate::instance::{Answer, Instance, Request, Vote};
+use crate::instance::{Answer, Instance, NO_STAMP, Request, Vote};
 use crate::rules::Action;
 
 /// The longest backoff is the TTL divided by this. That makes about 20 retries between two extensions.
 const BACKOFFS_PER_TTL: u32 = 30;
 
-/// How many stamps a reader tries in a row, while the releases of other readers raise the floor.
+/// How many [stamps](Instance::ask_shared) a reader tries in a row. Each release of another reader raises the floor
+/// that a stamp has to exceed.
 const MAX_STAMPS: usize = 6;
 
 /// Allows the restores that follow one acquire or extension. Dropping it stops their retries.
-pub(super) struct RestoreGate(watch::Sender<bool>);
+pub(super) struct RestoreGate {
+    is_open: watch::Sender<bool>,
+}
+
+impl RestoreGate {
+    fn has_restores(&self) -> bool {
+        !self.is_open.is_closed()
+    }
+}
 
 /// The restores of all holders of one client.
 pub(crate) struct Restores {
@@ -38,7 +50,7 @@ impl Restores {
 
     /// Broadcasts an acquire or an extension, and prepares a restore for each server that rejects it. The restores wait
     /// until the caller passes the gate to [`start`](Self::start).
-    pub(super) async fn vote_and_prepare<I: Instance>(
+    pub(super) async fn broadcast_and_prepare<I: Instance>(
         &self,
         servers: &Servers<I>,
         claim: &Claim,
@@ -47,35 +59,37 @@ impl Restores {
     ) -> (Vec<Response<Vote>>, RestoreGate) {
         let is_reader = claim.mode == Mode::Shared;
         let stamps = is_reader.then(|| Arc::clone(&self.stamps));
-        let (sender, gate) = watch::channel(false);
+        let (is_open, gate) = watch::channel(false);
         let restore = Restore { request: Request::new(claim, action), sent: Instant::now(), gate, stamps };
+
         let send = |server: Arc<I>| {
             let request = Arc::clone(&restore.request);
             // Boxed to keep the future of a writer's request small.
             let vote = if is_reader {
-                Either::Left(Box::pin(Arc::clone(&server).ask_shared(request, 0)))
+                Either::Left(Box::pin(Arc::clone(&server).ask_shared(request, NO_STAMP)))
             } else {
                 Either::Right(Arc::clone(&server).ask(request))
             };
             let restore = restore.clone();
             let background = servers.background.clone();
             vote.inspect_ok(move |vote| {
-                if !matches!(vote.answer, Answer::Yes(_)) {
+                if !vote.is_accepted() {
                     background.spawn(restore.run(server, vote.answer.clone()));
                 }
             })
         };
         let is_decided = |votes: &[_]| servers.tally(votes).is_decided();
-        (servers.broadcast(send, is_decided, |votes| is_usable(servers.tally(votes))).await, RestoreGate(sender))
+        let votes = servers.broadcast(send, is_decided, |votes| is_usable(servers.tally(votes))).await;
+        (votes, RestoreGate { is_open })
     }
 
     /// Starts the restores of a grant that a majority has confirmed, and stops the owner's earlier ones.
     pub(super) fn start(&self, owner: OwnerId, gate: RestoreGate) {
-        gate.0.send_replace(true);
+        gate.is_open.send_replace(true);
         let mut gates = lock(&self.open_gates);
-        // A claim that has lost its lock may never be released.
+        // A claim that has lost its lock may never be released, so unused gates are removed before the map grows.
         if gates.len() == gates.capacity() {
-            gates.retain(|_, gate| !gate.0.is_closed());
+            gates.retain(|_, gate| gate.has_restores());
         }
         gates.insert(owner, gate);
     }
@@ -110,11 +124,17 @@ impl Restore {
         if self.gate.wait_for(|is_open| *is_open).await.is_err() {
             return;
         }
+
+        // A server that merely lacks the grant gets it immediately.
         let mut must_back_off = rejection != Answer::No(None);
         loop {
             let backoff = (self.request.ttl / BACKOFFS_PER_TTL).mul_f64(fastrand::f64());
-            if must_back_off && timeout(backoff, self.gate.changed()).await.is_ok() {
-                return;
+            if must_back_off {
+                // An open gate changes only when it is dropped.
+                let is_stopped = timeout(backoff, self.gate.changed()).await.is_ok();
+                if is_stopped {
+                    return;
+                }
             }
             // The copy expires with the grant on the other servers.
             let ttl = self.request.ttl.saturating_sub(self.sent.elapsed());
@@ -122,22 +142,33 @@ impl Restore {
                 return;
             }
             let restore = Request { action: Action::Restore(grant), ttl, ..Request::clone(&self.request) };
-            let Some(Answer::No(_)) = self.send(&server, Arc::new(restore)).await else { return };
-            must_back_off = true;
+            match self.send(&server, Arc::new(restore)).await {
+                Some(Answer::No(_)) => must_back_off = true,
+                _ => return,
+            }
         }
     }
 
+    /// Returns the server's response, or `None` if the request fails or is abandoned.
     async fn send<I: Instance>(&self, server: &Arc<I>, restore: Arc<Request>) -> Option<Answer> {
-        let Some(stamps) = &self.stamps else { return Some(Arc::clone(server).ask(restore).await.ok()?.answer) };
+        let Some(stamps) = &self.stamps else {
+            // A writer needs no stamp.
+            let vote = Arc::clone(server).ask(restore).await.ok()?;
+            return Some(vote.answer);
+        };
         let mut above = 0;
         for _ in 0..MAX_STAMPS {
             let stamp = stamps.next_stamp(above);
-            // A release closes the gate before it reads the highest stamp. So it rejects every stamp that is sent.
-            self.gate.has_changed().ok()?;
+            // A release drops the gate before it reads the highest stamp. So it covers every stamp that is sent.
+            let is_stopped = self.gate.has_changed().is_err();
+            if is_stopped {
+                return None;
+            }
             let sent = Instant::now();
-            match Box::pin(Arc::clone(server).ask_shared(Arc::clone(&restore), stamp)).await.ok()?.answer {
+            let vote = Box::pin(Arc::clone(server).ask_shared(Arc::clone(&restore), stamp)).await.ok()?;
+            match vote.answer {
                 Answer::Below(floor) if floor >= stamp => above = stamps.ahead_of(floor, sent.elapsed()),
-                answer => return Some(answer),
+                response => return Some(response),
             }
         }
         None

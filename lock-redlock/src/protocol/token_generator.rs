@@ -16,8 +16,8 @@ pub(crate) struct TokenGenerator {
     highest_stamp: AtomicU64,
     /// How far the servers' clocks are ahead of the local one. It is 0 until they reject a token as too far off.
     clock_offset: AtomicI64,
-    /// The withdrawn proposals that the clock may not have passed yet.
-    withdrawn: Mutex<BTreeSet<(OwnerId, u64)>>,
+    /// The withdrawn proposals that the clock may not have passed yet, sorted by owner and then by token.
+    withdrawn: Mutex<BTreeSet<Grant>>,
 }
 
 impl TokenGenerator {
@@ -25,10 +25,8 @@ impl TokenGenerator {
     pub(super) fn next(&self, owner: OwnerId, above: u64) -> u64 {
         let withdrawn = lock(&self.withdrawn);
         let mut token = self.time().max(above + 1);
-        // Servers reject a proposal that is even further ahead.
-        let within_reach = |token: u64| (owner, token)..=(owner, token.saturating_add(micros(FENCE_AHEAD)));
-        while let Some((_, earlier)) = withdrawn.range(within_reach(token)).next_back() {
-            token = earlier + 1;
+        while let Some(highest) = highest_within_reach(&withdrawn, Grant { owner, token }) {
+            token = highest + 1;
         }
         self.highest_token.fetch_max(token, Ordering::Relaxed);
         token
@@ -39,10 +37,13 @@ impl TokenGenerator {
     /// The lead grows with the `round_trip` of the last request, and never takes the token out of the servers' window.
     pub(super) fn ahead_of(&self, fence: u64, round_trip: Duration) -> u64 {
         let time = self.time();
-        (fence.max(time) + micros(round_trip) * 3 / 2).min(time + micros(TOKEN_WINDOW) / 2).max(fence)
+        let lead = micros(round_trip) * 3 / 2;
+        let wanted = fence.max(time) + lead;
+        let limit = time + micros(TOKEN_WINDOW) / 2;
+        wanted.min(limit).max(fence)
     }
 
-    /// Returns a stamp for a reader's restore.
+    /// Returns a timestamp for a reader's restore, which exceeds `above`.
     pub(super) fn next_stamp(&self, above: u64) -> u64 {
         let stamp = self.time().max(above + 1);
         self.highest_stamp.fetch_max(stamp, Ordering::SeqCst);
@@ -73,14 +74,22 @@ impl TokenGenerator {
     pub(super) fn record_withdrawal(&self, proposal: Grant) {
         let time = self.time();
         let mut withdrawn = lock(&self.withdrawn);
-        withdrawn.insert((proposal.owner, proposal.token));
+        withdrawn.insert(proposal);
         // Pruning at every call would take quadratic time.
         if withdrawn.len().is_power_of_two() {
-            withdrawn.retain(|(_, token)| *token >= time);
+            withdrawn.retain(|earlier| earlier.token >= time);
         }
     }
 
+    /// Returns the local time, corrected to that of the servers.
     fn time(&self) -> u64 {
         wall_micros().saturating_add_signed(self.clock_offset.load(Ordering::Relaxed))
     }
+}
+
+/// Returns the highest token from that of `candidate` upward that its owner has withdrawn. Tokens that are more than
+/// [`FENCE_AHEAD`] higher are ignored, because the servers reject them.
+fn highest_within_reach(withdrawn: &BTreeSet<Grant>, candidate: Grant) -> Option<u64> {
+    let limit = Grant { token: candidate.token.saturating_add(micros(FENCE_AHEAD)), ..candidate };
+    withdrawn.range(candidate..=limit).next_back().map(|proposal| proposal.token)
 }

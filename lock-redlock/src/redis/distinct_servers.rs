@@ -22,13 +22,14 @@ impl DistinctServers {
         if ids[index].as_deref() != Some(id) {
             ids[index] = Some(id.to_owned());
         }
-        let other = (0..ids.len()).find(|other| *other != index && ids[*other].as_deref() == Some(id));
-        other.map_or(Ok(()), |other| {
-            let (one, other) = (&self.addresses[index.min(other)], &self.addresses[index.max(other)]);
-            let message =
-                format!("{one} and {other} are the same server, which would vote twice; list each server once");
-            Err(Error::new(ErrorKind::InvalidConfig, message))
-        })
+        let duplicate = (0..ids.len()).find(|other| *other != index && ids[*other].as_deref() == Some(id));
+        let Some(duplicate) = duplicate else { return Ok(()) };
+
+        // Both addresses report the same message.
+        let one = &self.addresses[index.min(duplicate)];
+        let other = &self.addresses[index.max(duplicate)];
+        let message = format!("{one} and {other} are the same server, which would vote twice; list each server once");
+        Err(Error::new(ErrorKind::InvalidConfig, message))
     }
 }
 

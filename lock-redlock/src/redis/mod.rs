@@ -2,6 +2,7 @@
 mod distinct_servers;
 mod restart_floor;
 mod scripts;
+mod trial_lock;
 mod uptime;
 
 use std::fmt;
@@ -10,22 +11,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
-use lock_core::{Claim, Error, ErrorKind, Finding, Holder, LockName, Mode, Result, Timeouts, Watching};
+use lock_core::{Claim, Error, ErrorKind, Finding, Holder, LockName, Result, Timeouts, Watching};
 use lock_redis::RedisConfig;
 use lock_redis::parts::{Connection, QueueEntry, Server, ServerRun, StoredGrant, check_shared};
 
 use self::distinct_servers::DistinctServers;
 use self::restart_floor::RestartFloor;
 use self::uptime::Uptime;
-use crate::instance::{Answer, Instance, Request, Vote};
-use crate::micros::wall_micros;
-use crate::rules::{Action, Grant};
+use crate::instance::{Answer, Instance, NO_PROPOSAL, Request, Vote};
 
 /// How long a fence is kept after a release: longer than any clock is set back.
 const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// The same for a trial lock, whose name is never used again.
-const TRIAL_RETENTION: Duration = Duration::from_millis(1);
 
 /// An [`Instance`] backed by a Redis or Valkey server.
 #[derive(Debug)]
@@ -60,7 +56,8 @@ impl Redis {
     /// Returns the server's current run, unless another address leads to the same server.
     async fn identify<'a>(&self, connection: &'a Arc<Connection>) -> Result<&'a ServerRun> {
         let run = connection.server_run().await?;
-        self.distinct.check(self.index, &run.id).map(|()| run)
+        self.distinct.check(self.index, &run.id)?;
+        Ok(run)
     }
 
     /// Runs a script that may grant the lock, and checks that the server may vote.
@@ -77,7 +74,8 @@ impl Redis {
         Ok(Vote { answer, age })
     }
 
-    /// Runs a script that grants nothing. A server that has lost its vote may still store the lock.
+    /// Runs a script that grants nothing. It skips the checks, because a server that fails them may still store the
+    /// lock.
     async fn vote_unchecked(
         &self,
         connection: &Arc<Connection>,
@@ -100,33 +98,10 @@ impl Redis {
     async fn run_trial_lock(&self, claim: &Claim) -> Result<()> {
         let connection = self.server.connection().await?;
         self.identify(&connection).await?;
-        let send = async |claim: &Claim, action: Action| {
-            let (keys, request) = (self.server.keys(), Request::new(claim, action));
-            match claim.mode {
-                Mode::Shared => scripts::run_shared(&connection, keys, &request, 0, TRIAL_RETENTION).await,
-                _ => scripts::run(&connection, keys, &request, 0, TRIAL_RETENTION).await,
-            }
-        };
-        let mut grant = Grant { owner: claim.owner, token: wall_micros() };
-        let mut answer = send(claim, Action::Acquire(grant)).await?;
-        if let Answer::OffTime(time) = answer {
-            grant.token = time;
-            answer = send(claim, Action::Acquire(grant)).await?;
-        }
-        // An extension to the same TTL might not write.
-        let mut longer = claim.clone();
-        longer.ttl *= 2;
-        for action in [Action::Extend(grant), Action::End(grant)] {
-            if !matches!(answer, Answer::Yes(_)) {
-                break;
-            }
-            answer = send(&longer, action).await?;
-        }
-        match answer {
-            Answer::Yes(_) => self.identify(&connection).await.map(drop),
-            // For example, another program may have deleted all keys.
-            _ => Err(Error::new(ErrorKind::Unavailable, "a test lock disappeared immediately after it was acquired")),
-        }
+        trial_lock::run(&connection, self.server.keys(), claim).await?;
+        // A second address of this server may have been found meanwhile.
+        self.identify(&connection).await?;
+        Ok(())
     }
 }
 
@@ -134,7 +109,7 @@ impl Instance for Redis {
     async fn ask(self: Arc<Self>, request: Arc<Request>) -> Result<Vote> {
         let connection = self.server.connection().await?;
         // Pinned, or the future of every request would have room for a second copy.
-        let script = pin!(scripts::run(&connection, self.server.keys(), &request, 0, RETENTION));
+        let script = pin!(scripts::run(&connection, self.server.keys(), &request, NO_PROPOSAL, RETENTION));
         self.vote(&connection, script).await
     }
 
@@ -200,10 +175,13 @@ impl Instance for Redis {
     async fn set_intent(self: Arc<Self>, claim: Arc<Claim>, is_waiting: bool) -> Result<Vote> {
         let connection = self.server.connection().await?;
         let script = async {
-            match (is_waiting, claim.unsure) {
-                (true, _) => self.server.set_intent(&connection, &claim).await,
-                (false, true) => self.server.end_intent(&connection, &claim).await,
-                (false, false) => self.server.delete_intent(&connection, &claim).await,
+            if is_waiting {
+                self.server.set_intent(&connection, &claim).await
+            } else if claim.unsure {
+                // This also rejects a request to set the intent that is still in flight.
+                self.server.end_intent(&connection, &claim).await
+            } else {
+                self.server.delete_intent(&connection, &claim).await
             }
         };
         self.vote_unchecked(&connection, script.map_ok(|()| Answer::Yes(Duration::ZERO))).await
@@ -226,7 +204,8 @@ impl Instance for Redis {
     }
 
     async fn quick_preflight(self: Arc<Self>) -> Vec<Finding> {
-        let checks = self.server.run_preflight(true, async |claim| self.run_trial_lock(claim).await);
+        let is_quick = true;
+        let checks = self.server.run_preflight(is_quick, async |claim| self.run_trial_lock(claim).await);
         let (mut findings, distinct) = tokio::join!(checks, self.distinct_server());
         if let Err(error) = distinct
             && findings.iter().all(|finding| finding.error.is_none())

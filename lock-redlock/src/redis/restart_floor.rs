@@ -14,21 +14,37 @@ const NEEDED_FOR: Duration = TOKEN_WINDOW.saturating_mul(3);
 
 /// The highest token that a server could have granted before it restarted: its start time plus the token window.
 #[derive(Debug, Default)]
-pub(super) struct RestartFloor(Mutex<Option<(ServerRun, u64)>>);
+pub(super) struct RestartFloor {
+    latest: Mutex<Option<Restart>>,
+}
+
+#[derive(Debug)]
+struct Restart {
+    run: ServerRun,
+    floor: u64,
+}
 
 impl RestartFloor {
+    /// Returns the floor, or 0 unless the server has restarted recently.
     pub(super) fn get(&self) -> u64 {
-        lock(&self.0).as_ref().filter(|(run, _)| run.age() < NEEDED_FOR).map_or(0, |(_, floor)| *floor)
+        match &*lock(&self.latest) {
+            Some(restart) if restart.run.age() < NEEDED_FOR => restart.floor,
+            _ => 0,
+        }
     }
 
     /// Reads the floor once for each recent start of the server.
     pub(super) async fn update(&self, connection: &Arc<Connection>, run: &ServerRun) -> Result<()> {
         // The uptime is a lower bound and is read before the time, so the floor is never too low.
         let uptime = run.age();
-        if uptime < NEEDED_FOR && lock(&self.0).as_ref().is_none_or(|(known, _)| known.id != run.id) {
+        if uptime < NEEDED_FOR && !self.is_known(run) {
             let started = Box::pin(connection.time()).await?.saturating_sub(micros(uptime));
-            *lock(&self.0) = Some((run.clone(), started + micros(TOKEN_WINDOW)));
+            *lock(&self.latest) = Some(Restart { run: run.clone(), floor: started + micros(TOKEN_WINDOW) });
         }
         Ok(())
+    }
+
+    fn is_known(&self, run: &ServerRun) -> bool {
+        lock(&self.latest).as_ref().is_some_and(|restart| restart.run.id == run.id)
     }
 }

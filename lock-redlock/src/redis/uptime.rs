@@ -8,7 +8,9 @@ use lock_redis::parts::ServerRun;
 
 /// Tracks how long one address has led to the same server process, as far as this client has observed.
 #[derive(Debug, Default)]
-pub(super) struct Uptime(Mutex<Option<Observed>>);
+pub(super) struct Uptime {
+    observed: Mutex<Option<Observed>>,
+}
 
 #[derive(Debug)]
 struct Observed {
@@ -23,12 +25,13 @@ impl Uptime {
     pub(super) fn observe(&self, run: &ServerRun) -> Duration {
         let uptime = run.age();
         let now = Clock::system().now();
-        let mut known = lock(&self.0);
+        let mut known = lock(&self.observed);
         let observed = match known.as_mut() {
             Some(observed) if observed.run_id == run.id => observed,
             previous => {
                 // A restarted server cannot be older than the last contact with its previous run.
-                let took_over = previous.filter(|previous| uptime > now.since(previous.last_contact)).map(|_| now);
+                let ran_elsewhere = previous.is_some_and(|previous| uptime > now.since(previous.last_contact));
+                let took_over = if ran_elsewhere { Some(now) } else { None };
                 known.insert(Observed { run_id: run.id.clone(), last_contact: now, took_over })
             }
         };

@@ -110,18 +110,28 @@ impl LockRecord {
             }
             // No token within the window is above this fence.
             Action::Acquire(_) if fence >= now + window => Decision::OffTime(now),
-            Action::Restore(grant) if held.is_none() => self.grant(grant, self.ended),
-            Action::Acquire(grant) | Action::Restore(grant) => self.grant(grant, fence),
-            Action::Withdraw(grant) => self.remove(|held| held == grant, grant.token, 0, now),
-            Action::End(grant) => self.remove(|held| held.owner == grant.owner, grant.token, grant.token, now),
+            Action::Restore(grant) if held.is_none() => self.grant_if_above(grant, self.ended),
+            Action::Acquire(grant) | Action::Restore(grant) => self.grant_if_above(grant, fence),
+            Action::Withdraw(grant) => {
+                self.reject_proposals_up_to(grant.token, now);
+                self.remove_if(|held| held == grant)
+            }
+            Action::End(grant) => {
+                self.reject_proposals_up_to(grant.token, now);
+                self.block_restores_up_to(grant.token);
+                self.remove_if(|held| held.owner == grant.owner)
+            }
             Action::TakeAway(only) => {
-                let token = only.or(held.map(|held| held.token)).unwrap_or(0);
-                self.remove(|held| held.token == token, token, token, now)
+                let held_token = held.map_or(0, |held| held.token);
+                let token = only.unwrap_or(held_token);
+                self.reject_proposals_up_to(token, now);
+                self.block_restores_up_to(token);
+                self.remove_if(|held| held.token == token)
             }
         }
     }
 
-    fn grant(&mut self, grant: Grant, above: u64) -> Decision {
+    fn grant_if_above(&mut self, grant: Grant, above: u64) -> Decision {
         if grant.token <= above {
             return Decision::Below(self.state.fence);
         }
@@ -129,15 +139,24 @@ impl LockRecord {
         Decision::Yes
     }
 
-    /// Removes a matching grant, rejects proposals up to `proposed`, and blocks restores up to `granted`.
-    fn remove(&mut self, matches: impl Fn(Grant) -> bool, proposed: u64, granted: u64, now: u64) -> Decision {
+    /// Raises the fence to `token`, or only to `now` if the token is too far ahead. Returns the value that applies.
+    fn reject_proposals_up_to(&mut self, token: u64, now: u64) -> u64 {
         // The window rejects a token that is too far ahead. As a fence, it would block all clients.
-        let proposed = if proposed > now + micros(FENCE_AHEAD) { now } else { proposed };
-        self.state.fence = self.state.fence.max(proposed);
-        if granted <= self.state.fence {
-            self.ended = self.ended.max(granted);
+        let limit = if token > now + micros(FENCE_AHEAD) { now } else { token };
+        self.state.fence = self.state.fence.max(limit);
+        limit
+    }
+
+    /// Marks the grants up to `token` as ended. A token that was too far ahead to raise the fence is ignored.
+    fn block_restores_up_to(&mut self, token: u64) {
+        if token <= self.state.fence {
+            self.ended = self.ended.max(token);
         }
-        if self.state.held.take_if(|held| matches(*held)).is_some() { Decision::Yes } else { Decision::No }
+    }
+
+    fn remove_if(&mut self, matches: impl Fn(Grant) -> bool) -> Decision {
+        let removed = self.state.held.take_if(|held| matches(*held));
+        if removed.is_some() { Decision::Yes } else { Decision::No }
     }
 }
 
@@ -166,13 +185,15 @@ impl LockState {
             }
             Action::Withdraw(last) | Action::End(last) => {
                 self.fence = self.fence.max(last.token.min(now + micros(FENCE_AHEAD)));
-                let is_next = |held: &Grant| matches!(action, Action::Withdraw(_)) && held.token > last.token;
-                let ended = self.held.take_if(|held| held.owner == last.owner && !is_next(held));
+                // A withdrawal does not affect a later grant of the same owner.
+                let is_exempt = |held: &Grant| matches!(action, Action::Withdraw(_)) && held.token > last.token;
+                let ended = self.held.take_if(|held| held.owner == last.owner && !is_exempt(held));
                 if ended.is_some() { Decision::Yes } else { Decision::No }
             }
             Action::TakeAway(only) => {
                 let ended = self.held.take_if(|held| only.is_none_or(|token| held.token == token));
-                let last = only.or(ended.map(|ended| ended.token)).unwrap_or(0);
+                let ended_token = ended.map_or(0, |ended| ended.token);
+                let last = only.unwrap_or(ended_token);
                 self.fence = self.fence.max(last.min(now + micros(FENCE_AHEAD)));
                 if ended.is_some() { Decision::Yes } else { Decision::No }
             }

@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use lock_core::OwnerId;
 
-use super::{Action, Decision, FENCE_AHEAD, Grant, LockRecord, TOKEN_WINDOW};
+use super::{Action, Decision, Grant, LockRecord, TOKEN_WINDOW};
 use crate::micros::micros;
+
+/// The grant that holds the lock for all of its readers. No client has this token.
+const PLACEHOLDER_TOKEN: u64 = 0;
+const PLACEHOLDER_OWNER: &str = "ffffffffffffffffffffffffffffffff";
 
 /// The state that a server stores for a lock that may have readers.
 #[doc(hidden)]
@@ -27,25 +31,32 @@ pub struct SharedRecord {
 impl SharedRecord {
     /// Returns whether the placeholder exists.
     pub fn is_shared(&self) -> bool {
-        self.record.state.held.is_some_and(|held| held.token == 0)
+        self.record.state.held.is_some_and(|held| held.token == PLACEHOLDER_TOKEN)
     }
 
     /// Returns the token and the remaining TTL of a reader that holds the lock.
     pub fn reader(&self, owner: OwnerId) -> Option<(u64, Duration)> {
-        self.readers.get(&owner).copied().filter(|_| self.is_shared())
+        if self.is_shared() { self.readers.get(&owner).copied() } else { None }
     }
 
     /// Advances the time by `elapsed`, and removes the grants and the intent that expire.
     pub fn pass(&mut self, elapsed: Duration) {
-        let count_down = |left: &mut Duration| {
-            *left = left.saturating_sub(elapsed);
-            !left.is_zero()
-        };
-        if !count_down(&mut self.left) {
+        self.left = self.left.saturating_sub(elapsed);
+        if self.left.is_zero() {
             self.record.state.held = None;
         }
-        self.readers.retain(|_, (_, left)| count_down(left));
-        self.intent.take_if(|(_, left)| !count_down(left));
+
+        for (_, left) in self.readers.values_mut() {
+            *left = left.saturating_sub(elapsed);
+        }
+        self.readers.retain(|_, (_, left)| !left.is_zero());
+
+        if let Some((_, left)) = &mut self.intent {
+            *left = left.saturating_sub(elapsed);
+            if left.is_zero() {
+                self.intent = None;
+            }
+        }
     }
 
     /// Sets or renews the intent of `owner`, or deletes it if `lifetime` is `None`. Another writer's is kept.
@@ -62,57 +73,70 @@ impl SharedRecord {
         }
         let decision = self.record.decide(action, now);
         if decision == Decision::Yes {
-            self.left = self.record.state.held.map_or(Duration::ZERO, |_| self.left.max(ttl));
+            self.left = if self.record.state.held.is_some() { self.left.max(ttl) } else { Duration::ZERO };
         }
         decision
     }
 
     /// Applies a reader's `action`. For `stamp`, see [`Instance::ask_shared`](crate::instance::Instance::ask_shared).
     pub fn decide_for_reader(&mut self, action: Action, stamp: u64, ttl: Duration, now: u64) -> Decision {
-        let (grant, is_new) = match action {
-            Action::Acquire(grant) => (grant, true),
-            Action::Extend(grant) | Action::Restore(grant) => (grant, false),
+        let grant = match action {
+            Action::Acquire(grant) | Action::Extend(grant) | Action::Restore(grant) => grant,
             Action::Withdraw(grant) => return self.end(|reader| reader == grant, grant.token, now),
             Action::End(grant) => return self.end(|reader| reader.owner == grant.owner, grant.token.max(stamp), now),
             Action::TakeAway(None) => return self.decide_for_writer(action, ttl, now),
             Action::TakeAway(Some(token)) => {
                 let decision = self.end(|reader| reader.token == token, token, now);
-                if token <= self.record.state.fence {
-                    self.record.ended = self.record.ended.max(token);
-                }
+                self.record.block_restores_up_to(token);
                 return decision;
             }
         };
+
         let floor = if self.is_shared() { self.floor } else { self.record.state.fence };
-        let own = self.reader(grant.owner).map(|(token, _)| token);
-        let window = micros(TOKEN_WINDOW);
-        let is_stale = if is_new { grant.token <= floor } else { stamp <= floor || grant.token <= self.record.ended };
-        if own == Some(grant.token) {
-            self.store(grant, floor, ttl)
-        } else if is_new && grant.token.abs_diff(now) > window {
-            Decision::OffTime(now)
-        } else if (self.record.state.held.is_some() && !self.is_shared())
-            || action == Action::Extend(grant)
-            || (is_new && own.is_none() && self.intent.is_some())
-        {
-            Decision::No
-        } else if is_new && floor >= now + window {
-            Decision::OffTime(now)
-        } else if is_stale || own > Some(grant.token) {
-            Decision::Below(floor.max(own.unwrap_or(0)))
-        } else {
-            self.store(grant, floor, ttl)
+        let stored_token = self.reader(grant.owner).map(|(token, _)| token);
+        if stored_token == Some(grant.token) {
+            return self.store(grant, floor, ttl);
         }
+
+        let is_acquire = matches!(action, Action::Acquire(_));
+        let window = micros(TOKEN_WINDOW);
+        if is_acquire && grant.token.abs_diff(now) > window {
+            return Decision::OffTime(now);
+        }
+
+        let is_held_by_writer = self.record.state.held.is_some() && !self.is_shared();
+        let is_blocked_by_intent = is_acquire && stored_token.is_none() && self.intent.is_some();
+        // An extension never creates a grant.
+        if is_held_by_writer || action == Action::Extend(grant) || is_blocked_by_intent {
+            return Decision::No;
+        }
+
+        // No token within the window is above such a floor.
+        if is_acquire && floor >= now + window {
+            return Decision::OffTime(now);
+        }
+        let is_stale = if is_acquire {
+            grant.token <= floor
+        } else {
+            // A restore keeps the grant's token, which the floor may have passed. Its stamp shows whether it is recent.
+            stamp <= floor || grant.token <= self.record.ended
+        };
+        let has_later_grant = stored_token.is_some_and(|stored| stored > grant.token);
+        if is_stale || has_later_grant {
+            return Decision::Below(floor.max(stored_token.unwrap_or(0)));
+        }
+        self.store(grant, floor, ttl)
     }
 
     fn store(&mut self, grant: Grant, floor: u64, ttl: Duration) -> Decision {
         if !self.is_shared() {
             self.readers.clear();
-            let owner = "f".repeat(32).parse().expect("it is a valid owner ID");
-            self.record.state.held = Some(Grant { owner, token: 0 });
+            let owner = PLACEHOLDER_OWNER.parse().expect("it is a valid owner ID");
+            self.record.state.held = Some(Grant { owner, token: PLACEHOLDER_TOKEN });
         }
-        let reader = self.readers.entry(grant.owner).or_default();
-        *reader = (grant.token, reader.1.max(ttl));
+        let (token, left) = self.readers.entry(grant.owner).or_default();
+        *token = grant.token;
+        *left = ttl.max(*left);
         self.left = self.left.max(ttl);
         self.floor = floor;
         self.record.state.fence = self.record.state.fence.max(grant.token);
@@ -121,16 +145,18 @@ impl SharedRecord {
 
     /// Removes the matching readers, and rejects proposals and stamps up to `proposed`.
     fn end(&mut self, matches: impl Fn(Grant) -> bool, proposed: u64, now: u64) -> Decision {
-        let proposed = if proposed > now + micros(FENCE_AHEAD) { now } else { proposed };
-        self.record.state.fence = self.record.state.fence.max(proposed);
+        let rejected_up_to = self.record.reject_proposals_up_to(proposed, now);
         if !self.is_shared() {
             return Decision::No;
         }
-        self.floor = self.floor.max(proposed);
+        self.floor = self.floor.max(rejected_up_to);
+
         let before = self.readers.len();
         self.readers.retain(|owner, (token, _)| !matches(Grant { owner: *owner, token: *token }));
         self.left = self.readers.values().map(|(_, left)| *left).max().unwrap_or_default();
-        self.record.state.held.take_if(|_| self.readers.is_empty());
+        if self.readers.is_empty() {
+            self.record.state.held = None;
+        }
         if self.readers.len() < before { Decision::Yes } else { Decision::No }
     }
 }

@@ -8,10 +8,12 @@ const WINDOW: u64 = 10_000_000;
 const AHEAD: u64 = 12_000_000;
 const TTL: Duration = Duration::from_secs(30);
 
+/// Returns a grant of the first owner.
 fn a(token: u64) -> Grant {
     Grant { owner: "a".repeat(32).parse().unwrap(), token }
 }
 
+/// Returns a grant of the second owner.
 fn b(token: u64) -> Grant {
     Grant { owner: "b".repeat(32).parse().unwrap(), token }
 }
@@ -19,7 +21,7 @@ fn b(token: u64) -> Grant {
 #[derive(Clone, Copy, Debug)]
 enum Client {
     Writer,
-    /// It follows [`LockState::decide`].
+    /// A writer that follows [`LockState::decide`].
     OldestWriter,
     Reader,
 }
