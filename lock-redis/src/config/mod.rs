@@ -1,4 +1,5 @@
 //! The typed configuration.
+mod endpoint;
 pub(crate) mod sentinel;
 mod url;
 
@@ -7,10 +8,10 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use lock_core::internal::{URL_LIMIT, excerpt, truncate};
 use lock_core::{Address, CredentialsProvider, Password, Secret, Tls};
 
-use crate::config::sentinel::SentinelConfig;
+pub(crate) use self::endpoint::{Endpoint, Role};
+use self::sentinel::SentinelConfig;
 use crate::hash_slot::hash_tag;
 
 pub(crate) const REDLOCK_NEEDS_SERVERS: &str = "Redlock cannot use a proxy, because it reads each server's identity \
@@ -38,36 +39,6 @@ pub struct RedisConfig {
     pub(crate) lock_delay: Option<Duration>,
     pub(crate) is_resp2: bool,
     pub(crate) is_proxied: bool,
-}
-
-/// Where the server listens.
-#[derive(Clone, Debug)]
-pub(crate) enum Endpoint {
-    Tcp { server: Address, tls: Option<Tls>, role: Role },
-    Unix(PathBuf),
-    Sentinel(Box<SentinelConfig>),
-    Cluster { seeds: Vec<Address>, tls: Option<Tls> },
-}
-
-/// What a server is expected to be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
-    Any,
-    /// The primary that the sentinels have named.
-    Primary,
-    /// One of its replicas, which only the preflight connects to.
-    Replica,
-    Sentinel,
-    /// A node of a cluster.
-    Node,
-    /// A node of a cluster that is importing a slot. It serves that slot only directly after `ASKING`.
-    Importer,
-}
-
-impl Role {
-    pub(crate) fn is_in_cluster(self) -> bool {
-        matches!(self, Self::Node | Self::Importer)
-    }
 }
 
 impl RedisConfig {
@@ -340,20 +311,5 @@ impl RedisConfig {
     pub fn with_proxy(mut self, is_proxied: bool) -> Self {
         self.is_proxied = is_proxied;
         self
-    }
-}
-
-impl fmt::Display for Endpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Sentinel(sentinels) => write!(f, "redis service \"{}\"", excerpt(&sentinels.service)),
-            Self::Cluster { seeds, .. } => {
-                let seeds = Vec::from_iter(seeds.iter().map(ToString::to_string)).join(",");
-                write!(f, "redis cluster at {}", truncate(&seeds, URL_LIMIT))
-            }
-            Self::Tcp { server, role: Role::Sentinel, .. } => write!(f, "sentinel at {server}"),
-            Self::Tcp { server, .. } => write!(f, "redis at {server}"),
-            Self::Unix(path) => write!(f, "redis at {}", truncate(&path.to_string_lossy(), URL_LIMIT)),
-        }
     }
 }
