@@ -34,7 +34,13 @@ pub struct RedlockBackend<I = Redis> {
 impl RedlockBackend {
     /// Creates a backend from `config`. It does not connect until the first operation.
     pub fn new(config: RedlockConfig) -> Self {
-        Self::with_drift(Redis::distinct(config.servers), config.drift, RedlockConfig::LONGEST_LEASE)
+        let RedlockConfig { mut servers, drift } = config;
+        // `with_tls` makes a server at a Unix socket invalid. The quorum would hide that as the failure of a minority,
+        // so every instance gets the invalid configuration, and reports it without connecting.
+        if let Some(invalid) = servers.iter().find(|server| server.redlock_conflict().is_some()).cloned() {
+            servers.fill(invalid);
+        }
+        Self::with_drift(Redis::distinct(servers), drift, RedlockConfig::LONGEST_LEASE)
     }
 }
 

@@ -2,7 +2,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use lock_core::{Error, ErrorKind, LockUrl, Result};
+use lock_core::{Error, ErrorKind, LockUrl, Password, Result, Tls};
 use lock_redis::RedisConfig;
 
 /// Configuration for a [`RedlockBackend`](crate::RedlockBackend): its servers and the allowed clock drift.
@@ -33,7 +33,7 @@ impl RedlockConfig {
     /// # Errors
     ///
     /// Returns [`ErrorKind::InvalidConfig`] if the number of servers is even or less than 3, if an address is listed
-    /// twice, or if a configuration uses Sentinel, a cluster, replicas, a proxy or a lock delay.
+    /// twice, or if a configuration uses Sentinel, a cluster, replicas, a proxy, a lock delay, or TLS on a Unix socket.
     pub fn new(servers: impl IntoIterator<Item = RedisConfig>) -> Result<Self> {
         let servers = servers.into_iter().collect::<Vec<_>>();
         if let Some(problem) = find_problem(&servers) {
@@ -61,6 +61,28 @@ impl RedlockConfig {
         settings.refuse_lock_delay("remove it: Redlock already denies a restarted server its vote for 60 s")?;
         settings.finish()?;
         Ok(Self::new(servers)?.with_drift(drift))
+    }
+
+    /// Requires TLS for the connections to all servers. Replaces their earlier TLS settings.
+    ///
+    /// URL: the scheme `redlocks`, with the options `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
+    ///
+    /// If any server is at a Unix socket, every operation then fails with [`ErrorKind::InvalidConfig`].
+    #[must_use]
+    pub fn with_tls(mut self, tls: Tls) -> Self {
+        self.servers = self.servers.into_iter().map(|server| server.with_tls(tls.clone())).collect();
+        self
+    }
+
+    /// Authenticates on all servers as an ACL user, or with the password alone if `user` is empty. Replaces their
+    /// earlier credentials.
+    ///
+    /// URL: `user:password@`, or `user@` with the option `password_file`.
+    #[must_use]
+    pub fn with_login(mut self, user: impl Into<String>, password: Password) -> Self {
+        let user = user.into();
+        self.servers = self.servers.into_iter().map(|server| server.with_login(&user, password.clone())).collect();
+        self
     }
 
     /// Sets how much faster the servers' clocks may run than the local clock, as a fraction of the elapsed time. URL
@@ -119,6 +141,8 @@ impl std::str::FromStr for Drift {
 
 #[cfg(test)]
 mod tests {
+    use lock_core::Secret;
+
     use super::*;
 
     fn parse(url: &str) -> Result<RedlockConfig> {
@@ -134,6 +158,23 @@ mod tests {
         let debug = format!("{config:?}");
         assert!(debug.matches("prefix: \"x:\"").count() == 3 && !debug.contains("s3cret"), "{debug}");
         assert!(format!("{:?}", parse("redlocks://a,b,c?ca=/ca").unwrap()).contains("/ca"));
+    }
+
+    #[test]
+    fn the_setters_replace_the_settings_of_every_server() {
+        let config = parse("redlocks://old@a,b,c?ca=/old&password_file=/old")
+            .unwrap()
+            .with_tls(Tls::new().with_ca("/new"))
+            .with_login("ann", Password::Given(Secret::new("s3cret")));
+        let debug = format!("{config:?}");
+        assert_eq!(debug.matches("/new").count(), 3, "{debug}");
+        assert!(!debug.contains("/old") && !debug.contains("s3cret"), "{debug}");
+    }
+
+    #[test]
+    fn a_server_with_tls_on_a_unix_socket_is_rejected() {
+        let servers = ["a", "b", "c"].map(|path| RedisConfig::at_socket(path).with_tls(Tls::new()));
+        assert!(RedlockConfig::new(servers).unwrap_err().to_string().contains("Unix socket"));
     }
 
     #[test]

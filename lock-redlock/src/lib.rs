@@ -43,5 +43,6 @@ mod watermark;
 
 pub use backend::RedlockBackend;
 pub use config::RedlockConfig;
+pub use lock_core::Tls;
 pub use lock_redis::RedisConfig;
 pub use redis::Redis;

@@ -10,10 +10,21 @@ use super::sentinel::SentinelConfig;
 /// Where the server listens.
 #[derive(Clone, Debug)]
 pub(crate) enum Endpoint {
-    Tcp { server: Address, tls: Option<Tls>, role: Role },
-    Unix(PathBuf),
+    Tcp {
+        server: Address,
+        tls: Option<Tls>,
+        role: Role,
+    },
+    /// A socket cannot use `tls`. The setting is kept so that it is rejected, and not ignored.
+    Unix {
+        path: PathBuf,
+        tls: Option<Tls>,
+    },
     Sentinel(Box<SentinelConfig>),
-    Cluster { seeds: Vec<Address>, tls: Option<Tls> },
+    Cluster {
+        seeds: Vec<Address>,
+        tls: Option<Tls>,
+    },
 }
 
 /// What a server is expected to be.
@@ -47,7 +58,7 @@ impl fmt::Display for Endpoint {
             }
             Self::Tcp { server, role: Role::Sentinel, .. } => write!(f, "sentinel at {server}"),
             Self::Tcp { server, .. } => write!(f, "redis at {server}"),
-            Self::Unix(path) => write!(f, "redis at {}", truncate(&path.to_string_lossy(), URL_LIMIT)),
+            Self::Unix { path, .. } => write!(f, "redis at {}", truncate(&path.to_string_lossy(), URL_LIMIT)),
         }
     }
 }

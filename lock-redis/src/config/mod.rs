@@ -1,6 +1,8 @@
 //! The typed configuration.
 mod endpoint;
 pub(crate) mod sentinel;
+#[cfg(test)]
+mod tests;
 mod url;
 
 use std::fmt;
@@ -16,6 +18,8 @@ use crate::hash_slot::hash_tag;
 
 pub(crate) const REDLOCK_NEEDS_SERVERS: &str = "Redlock cannot use a proxy, because it reads each server's identity \
     and uptime from INFO to detect restarts; list the servers themselves";
+
+const TLS_NEEDS_TCP: &str = "TLS cannot be used with a Unix socket; connect to a host and a port, or remove with_tls";
 
 /// The valid lock delays, which are the valid TTLs.
 pub(crate) const LOCK_DELAYS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(24 * 60 * 60);
@@ -52,15 +56,14 @@ impl RedisConfig {
 
     /// Creates a configuration that connects over TLS. URL: `rediss://host:port` or `valkeys://host:port`.
     ///
-    /// `tls` corresponds to the URL options `ca`, `cert`, `key`, `tls_server_name`, and `tls_verify` or
-    /// `ssl_cert_reqs`.
+    /// This is the same as [`new`](Self::new) followed by [`with_tls`](Self::with_tls).
     pub fn over_tls(host: impl Into<String>, port: u16, tls: Tls) -> Self {
         Self::at(Endpoint::Tcp { server: (host, port).into(), tls: Some(tls), role: Role::Any })
     }
 
     /// Creates a configuration that connects to a Unix socket. URL: `redis+unix:///path/to/redis.sock`.
     pub fn at_socket(path: impl Into<PathBuf>) -> Self {
-        Self::at(Endpoint::Unix(path.into()))
+        Self::at(Endpoint::Unix { path: path.into(), tls: None })
     }
 
     /// Creates a configuration that connects to the primary which the sentinels name, and follows each failover. URL:
@@ -84,7 +87,8 @@ impl RedisConfig {
         Self::at(Endpoint::Cluster { seeds: seeds.into_iter().map(Into::into).collect(), tls: None })
     }
 
-    /// Like [`in_cluster`](Self::in_cluster), with TLS to every node. URL: `rediss+cluster://host1,host2`.
+    /// The same as [`in_cluster`](Self::in_cluster) followed by [`with_tls`](Self::with_tls). URL:
+    /// `rediss+cluster://host1,host2`.
     pub fn in_cluster_over_tls<A: Into<Address>>(seeds: impl IntoIterator<Item = A>, tls: Tls) -> Self {
         Self::at(Endpoint::Cluster { seeds: seeds.into_iter().map(Into::into).collect(), tls: Some(tls) })
     }
@@ -98,14 +102,14 @@ impl RedisConfig {
         match &self.endpoint {
             Endpoint::Tcp { tls, .. } | Endpoint::Cluster { tls, .. } => tls.as_ref(),
             Endpoint::Sentinel(sentinels) => sentinels.tls.as_ref(),
-            Endpoint::Unix(_) => None,
+            Endpoint::Unix { .. } => None,
         }
     }
 
     pub(crate) fn role(&self) -> Role {
         match self.endpoint {
             Endpoint::Tcp { role, .. } => role,
-            Endpoint::Unix(_) | Endpoint::Sentinel(_) | Endpoint::Cluster { .. } => Role::Any,
+            Endpoint::Unix { .. } | Endpoint::Sentinel(_) | Endpoint::Cluster { .. } => Role::Any,
         }
     }
 
@@ -113,11 +117,17 @@ impl RedisConfig {
         self.is_resp2 || self.is_proxied
     }
 
+    fn has_tls_on_socket(&self) -> bool {
+        matches!(self.endpoint, Endpoint::Unix { tls: Some(_), .. })
+    }
+
     /// Returns why the settings cannot be combined, if they cannot.
     pub(crate) fn conflict(&self) -> Option<&'static str> {
         let is_cluster = matches!(self.endpoint, Endpoint::Cluster { .. }) || self.role().is_in_cluster();
-        let is_direct = matches!(self.endpoint, Endpoint::Unix(_) | Endpoint::Tcp { role: Role::Any, .. });
-        if is_cluster && self.database != 0 {
+        let is_direct = matches!(self.endpoint, Endpoint::Unix { .. } | Endpoint::Tcp { role: Role::Any, .. });
+        if self.has_tls_on_socket() {
+            Some(TLS_NEEDS_TCP)
+        } else if is_cluster && self.database != 0 {
             Some("invalid database for a cluster: expected 0; separate the locks with prefix= instead")
         } else if is_cluster && self.prefix.contains('{') && hash_tag(&self.prefix).is_none() {
             Some("invalid prefix for a cluster: expected no \"{\", or a hash tag that is not empty, as in {locks}:")
@@ -161,6 +171,8 @@ impl RedisConfig {
             Some("Redlock needs independent servers; use the Redis backend for Sentinel, Cluster and replicas")
         } else if self.lock_delay.is_some() {
             Some("only the Redis backend has a lock delay; Redlock already denies a restarted server its vote for 60 s")
+        } else if self.has_tls_on_socket() {
+            Some(TLS_NEEDS_TCP)
         } else {
             None
         }
@@ -183,9 +195,40 @@ impl RedisConfig {
         }
     }
 
+    /// Requires TLS for all connections, including those to sentinels and to every node of a cluster. Replaces any
+    /// earlier TLS settings.
+    ///
+    /// URL: a scheme that starts with `rediss`, with the options `ca`, `cert`, `key`, `tls_server_name`, and
+    /// `tls_verify` or `ssl_cert_reqs`.
+    ///
+    /// With a Unix socket, every operation then fails with [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig).
+    #[must_use]
+    pub fn with_tls(mut self, tls: Tls) -> Self {
+        let setting = match &mut self.endpoint {
+            Endpoint::Tcp { tls, .. } | Endpoint::Unix { tls, .. } | Endpoint::Cluster { tls, .. } => tls,
+            Endpoint::Sentinel(sentinels) => &mut sentinels.tls,
+        };
+        *setting = Some(tls);
+        self
+    }
+
+    /// Authenticates as an ACL user, or with the password alone if `user` is empty. Replaces any earlier credentials.
+    ///
+    /// URL: `user:password@`, or `user@` with the option `password_file`.
+    ///
+    /// These credentials are not sent to sentinels, which have [their own](SentinelConfig::with_login).
+    #[must_use]
+    pub fn with_login(mut self, user: impl Into<String>, password: Password) -> Self {
+        self.user = Some(Secret::new(user));
+        self.password = Some(password);
+        self
+    }
+
     /// Sets the ACL user to authenticate as. URL: `redis://user@host`.
     ///
     /// The default is the server's `default` user.
+    ///
+    /// [`with_login`](Self::with_login) sets the user and the password together.
     #[must_use]
     pub fn with_user(mut self, user: impl Into<String>) -> Self {
         self.user = Some(Secret::new(user));
@@ -195,6 +238,8 @@ impl RedisConfig {
     /// Sets the password to authenticate with. URL: `redis://user:password@host` or `redis://:password@host`.
     ///
     /// By default, no password is sent.
+    ///
+    /// [`with_login`](Self::with_login) sets the user and the password together.
     #[must_use]
     pub fn with_password(mut self, password: Secret) -> Self {
         self.password = Some(Password::Given(password));
@@ -204,6 +249,8 @@ impl RedisConfig {
     /// Reads the password from `file`, ignoring a trailing newline. URL option: `password_file`.
     ///
     /// The file is read again for each new connection, so the password can be rotated.
+    ///
+    /// [`with_login`](Self::with_login) sets the user and the password together.
     #[must_use]
     pub fn with_password_file(mut self, file: impl Into<PathBuf>) -> Self {
         self.password = Some(Password::InFile(file.into()));
@@ -211,6 +258,8 @@ impl RedisConfig {
     }
 
     /// Authenticates each connection with credentials from `provider`, in place of a password.
+    ///
+    /// [`with_login`](Self::with_login) sets the user and the password together.
     #[must_use]
     pub fn with_credentials(mut self, provider: CredentialsProvider) -> Self {
         self.password = Some(Password::Provider(provider));

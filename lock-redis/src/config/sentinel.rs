@@ -48,7 +48,20 @@ impl SentinelConfig {
         self
     }
 
+    /// Authenticates on the sentinels as an ACL user, or with the password alone if `user` is empty. Replaces any
+    /// earlier credentials.
+    ///
+    /// URL options: `sentinel_username`, and `sentinel_password` or `sentinel_password_file`.
+    #[must_use]
+    pub fn with_login(mut self, user: impl Into<String>, password: Password) -> Self {
+        self.user = Some(Secret::new(user));
+        self.password = Some(password);
+        self
+    }
+
     /// Sets the ACL user on the sentinels. URL option: `sentinel_username`.
+    ///
+    /// [`with_login`](Self::with_login) sets the user and the password together.
     #[must_use]
     pub fn with_user(mut self, user: impl Into<String>) -> Self {
         self.user = Some(Secret::new(user));
@@ -56,6 +69,8 @@ impl SentinelConfig {
     }
 
     /// Sets the password for the sentinels. URL option: `sentinel_password`.
+    ///
+    /// [`with_login`](Self::with_login) sets the user and the password together.
     #[must_use]
     pub fn with_password(mut self, password: Secret) -> Self {
         self.password = Some(Password::Given(password));
@@ -63,6 +78,8 @@ impl SentinelConfig {
     }
 
     /// Reads the password for the sentinels from `file`, for each new connection. URL option: `sentinel_password_file`.
+    ///
+    /// [`with_login`](Self::with_login) sets the user and the password together.
     #[must_use]
     pub fn with_password_file(mut self, file: impl Into<PathBuf>) -> Self {
         self.password = Some(Password::InFile(file.into()));
@@ -70,6 +87,8 @@ impl SentinelConfig {
     }
 
     /// Authenticates each connection to a sentinel with credentials from `provider`, in place of a password.
+    ///
+    /// [`with_login`](Self::with_login) sets the user and the password together.
     #[must_use]
     pub fn with_credentials(mut self, provider: CredentialsProvider) -> Self {
         self.password = Some(Password::Provider(provider));

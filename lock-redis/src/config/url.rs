@@ -64,7 +64,7 @@ impl RedisConfig {
         let database = database(settings, path, "redis://localhost/0")?;
         let tls = if has_tls { Some(tls(settings)?) } else { None };
         // Each host replaces this endpoint with its own.
-        let placeholder = Endpoint::Unix(PathBuf::new());
+        let placeholder = Endpoint::Unix { path: PathBuf::new(), tls: None };
         let common = Self::at(placeholder).with_database(database).with_options(settings)?;
         let at = |host: &Host| {
             let server = (host.name(), host.port().unwrap_or(Self::DEFAULT_PORT)).into();

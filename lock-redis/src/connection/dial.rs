@@ -66,7 +66,7 @@ impl Target {
             Endpoint::Tcp { server, tls, .. } => {
                 Self::Tcp(Box::new(RemoteHost::new(server).with_attempt_delay(ATTEMPT_DELAY)), tls)
             }
-            Endpoint::Unix(path) => Self::Unix(path),
+            Endpoint::Unix { path, .. } => Self::Unix(path),
             Endpoint::Sentinel(_) | Endpoint::Cluster { .. } => Self::Invalid("expected the address of one server"),
         }
     }

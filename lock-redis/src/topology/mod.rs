@@ -34,7 +34,7 @@ impl Router {
             return Self::Single(Server::with_dialer(dialer, None));
         }
         match dialer.config.endpoint.clone() {
-            Endpoint::Tcp { .. } | Endpoint::Unix(_) => Self::Single(Server::with_dialer(dialer, None)),
+            Endpoint::Tcp { .. } | Endpoint::Unix { .. } => Self::Single(Server::with_dialer(dialer, None)),
             Endpoint::Sentinel(sentinels) => Self::Sentinel(Sentinels::new(&sentinels, dialer)),
             Endpoint::Cluster { seeds, .. } => Self::Cluster(Cluster::new(seeds, dialer)),
         }

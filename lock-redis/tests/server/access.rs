@@ -1,10 +1,10 @@
 //! Authentication, TLS and permissions, and servers that fail the preflight checks.
 use std::fs;
 
-use lock_core::{Backend, ErrorKind, Finding, Level, LockClient};
+use lock_core::{Backend, ErrorKind, Finding, Level, LockClient, Password, Secret, Tls};
 use lock_lab::refusal;
-use lock_matrix::{Certificate, Deployment, Kind};
-use lock_redis::RedisBackend;
+use lock_matrix::{Certificate, Deployment, Kind, Options, PASSWORD};
+use lock_redis::{RedisBackend, RedisConfig};
 
 use crate::support::{Redis, acquires, backend_at, claim, is_refused};
 
@@ -46,6 +46,23 @@ pub(crate) async fn each_tls_scheme_reaches_the_same_locks_and_verifies_the_serv
     let plain = format!("redis://{}", service.addresses()[0]);
     assert_same_locks(&[plain, service.url(), service.url().replace("rediss:", "valkeys:")]).await;
     assert_rejected(&service.url_with(""), ErrorKind::Denied).await;
+}
+
+pub(crate) async fn with_tls_and_with_login_secure_the_connection() {
+    let certificate = Certificate::signed();
+    let options = Options { tls: Some(&certificate), has_password: true, ..Options::default() };
+    let service = Deployment::start_with(Kind::Redis, options).await.unwrap();
+    let open = |tls: Tls, password: &str| {
+        let config = RedisConfig::new(service.access.host, service.access.ports[0]);
+        RedisBackend::new(config.with_tls(tls).with_login("app", Password::Given(Secret::new(password))))
+    };
+    let trusting = || Tls::new().with_ca(certificate.ca());
+
+    acquires(&open(trusting(), PASSWORD), &claim("a")).await;
+    for (backend, cause) in [(open(trusting(), "wrong"), "WRONGPASS"), (open(Tls::new(), PASSWORD), "certificate")] {
+        let error = backend.try_acquire(&claim("b")).await.unwrap_err();
+        assert!(error.kind() == ErrorKind::Denied && error.to_string().contains(cause), "{error}");
+    }
 }
 
 pub(crate) async fn an_authentication_error_gives_advice_and_contains_no_secret() {

@@ -90,6 +90,7 @@ fn main() -> ExitCode {
         outages::a_client_reconnects_to_the_new_primary_after_a_demotion,
         access::every_form_of_url_reaches_the_same_locks,
         access::each_tls_scheme_reaches_the_same_locks_and_verifies_the_server,
+        access::with_tls_and_with_login_secure_the_connection,
         access::an_authentication_error_gives_advice_and_contains_no_secret,
         access::the_preflight_detects_a_missing_permission,
         access::a_missing_permission_for_notifications_is_only_a_warning,

@@ -1,9 +1,10 @@
 //! New servers, servers that fail the preflight checks, and interoperation with other clients.
 use std::time::Duration;
 
-use lock_core::{Backend, ErrorKind, Level, LockClient, Release};
+use lock_core::{Backend, ErrorKind, Level, LockClient, Password, Release, Secret, Tls};
 use lock_lab::{Data, Server, USUAL_TTL};
-use lock_redlock::{RedlockBackend, RedlockConfig};
+use lock_matrix::{Certificate, Deployment, Kind, Options, PASSWORD};
+use lock_redlock::{RedisConfig, RedlockBackend, RedlockConfig};
 use rslock::LockManager;
 
 use crate::support::{acquire, claim, client, config, query, start, try_acquire, until, with_fast_clock};
@@ -32,11 +33,36 @@ pub(crate) async fn new_servers_grant_immediately_and_an_error_names_the_missing
     client.lock("a").wait(Duration::from_secs(30)).acquire().await.unwrap().release().await.unwrap();
 }
 
+pub(crate) async fn with_tls_and_with_login_apply_to_every_server() {
+    let certificate = Certificate::signed();
+    let options = Options { tls: Some(&certificate), has_password: true, ..Options::default() };
+    let service = Deployment::start_with(Kind::Redlock, options).await.unwrap();
+    let open = |servers: &[RedisConfig], tls: Tls, password: &str| {
+        let config = RedlockConfig::new(servers.to_vec()).unwrap();
+        RedlockBackend::new(config.with_tls(tls).with_login("app", Password::Given(Secret::new(password))))
+    };
+    let trusting = || Tls::new().with_ca(certificate.ca());
+    let mut servers: Vec<_> =
+        service.access.ports.iter().map(|port| RedisConfig::new(service.access.host, *port)).collect();
+
+    // New servers grant a lock only if all of them agree.
+    acquire(&open(&servers, trusting(), PASSWORD)).await;
+    for backend in [open(&servers, trusting(), "wrong"), open(&servers, Tls::new(), PASSWORD)] {
+        let error = backend.inspect(&claim().name).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Denied, "{error}");
+    }
+
+    // The other two servers would be enough for an inspection.
+    servers[0] = RedisConfig::at_socket(service.servers()[0].directory().join("redis.sock"));
+    let error = open(&servers, trusting(), PASSWORD).inspect(&claim().name).await.unwrap_err();
+    assert!(error.kind() == ErrorKind::InvalidConfig && error.to_string().contains("Unix socket"), "{error}");
+}
+
 pub(crate) async fn one_server_under_two_addresses_is_refused() {
     let servers = start::<2>().await;
     let port = servers[0].address().port();
     let with_duplicate =
-        [config(servers[0].address()), lock_redis::RedisConfig::new("localhost", port), config(servers[1].address())];
+        [config(servers[0].address()), RedisConfig::new("localhost", port), config(servers[1].address())];
     let backend = RedlockBackend::new(RedlockConfig::new(with_duplicate).unwrap());
     let findings = backend.preflight(USUAL_TTL).await;
     let error = findings.into_iter().find_map(lock_core::Finding::into_error).unwrap();

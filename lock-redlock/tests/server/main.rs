@@ -44,6 +44,7 @@ fn main() -> ExitCode {
         queue::a_waiter_whose_turn_was_announced_sends_only_its_proposal,
         queue::a_waiter_whose_proposal_overtakes_the_release_keeps_its_place,
         access::new_servers_grant_immediately_and_an_error_names_the_missing_one,
+        access::with_tls_and_with_login_apply_to_every_server,
         access::one_server_under_two_addresses_is_refused,
         access::a_replica_or_a_dead_server_is_a_warning_and_both_are_refused,
         access::rslock_excludes_and_is_excluded,
