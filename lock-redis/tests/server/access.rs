@@ -6,14 +6,14 @@ use lock_lab::refusal;
 use lock_matrix::{Certificate, Deployment, Kind, Options, PASSWORD};
 use lock_redis::{RedisBackend, RedisConfig};
 
-use crate::support::{Redis, acquires, backend_at, claim, is_refused};
+use crate::support::{Redis, acquires, assert_refused, backend_at, claim};
 
 /// Asserts that a lock acquired through the first URL is held through all of them.
 async fn assert_same_locks(urls: &[String]) {
     let holder = claim("a");
     acquires(&backend_at(&urls[0]), &holder).await;
     for url in urls {
-        is_refused(&backend_at(url), &claim("a")).await;
+        assert_refused(&backend_at(url), &claim("a")).await;
         let found = backend_at(url).inspect(&holder.name).await.unwrap().unwrap();
         assert_eq!(found.owner, holder.owner.to_string(), "{url}");
     }
@@ -27,8 +27,10 @@ async fn assert_rejected(url: &str, kind: ErrorKind) {
 pub(crate) async fn every_form_of_url_reaches_the_same_locks() {
     let redis = Redis::start_with(&["--unixsocket", "redis.sock"]).await;
     let _: () = redis.command("ACL SETUSER app on >s3cret/@ ~* &* +@all").await;
-    let (address, directory) = (redis.server.address(), redis.server.directory());
-    let (socket, password) = (directory.join("redis.sock"), directory.join("password"));
+    let address = redis.server.address();
+    let directory = redis.server.directory();
+    let socket = directory.join("redis.sock");
+    let password = directory.join("password");
     fs::write(&password, "s3cret/@\n").unwrap();
     assert_same_locks(&[
         format!("redis://{address}/3"),

@@ -11,8 +11,8 @@ async fn preflight(url: &str) -> Vec<Finding> {
     LockClient::builder(backend_at(url)).connect_timeout(Duration::from_secs(3)).build().preflight().await.unwrap()
 }
 
-/// The first link leads to a primary, and the second one to a replica.
-async fn assert_explained(url: &str, [primary, replica]: [&dyn Fn(Network); 2], setting: &str) {
+/// `primary` and `replica` set the state of the network to these servers.
+async fn assert_explained(url: &str, primary: &dyn Fn(Network), replica: &dyn Fn(Network), setting: &str) {
     let assert_topology_warns = |findings: &[Finding]| {
         let topology = finding(findings, "topology");
         assert!(topology.level == Level::Warning && topology.remedy.contains(setting), "{topology:?}");
@@ -40,19 +40,23 @@ async fn assert_explained(url: &str, [primary, replica]: [&dyn Fn(Network); 2], 
 
 pub(crate) async fn an_address_from_the_sentinels_is_explained() {
     let group = sentinel_group().await;
-    let links = Vec::from_iter(group.servers().iter().map(|server| link(server.address())));
-    let url = group.url_via(&Vec::from_iter(links.iter().map(|(address, _)| *address)));
-    assert_explained(&url, [&links[0].1, &links[1].1], "replica-announce-ip").await;
+    let (addresses, links): (Vec<_>, Vec<_>) = group.servers().iter().map(|server| link(server.address())).unzip();
+    let url = group.url_via(&addresses);
+    assert_explained(&url, &links[0], &links[1], "replica-announce-ip").await;
 }
 
 pub(crate) async fn an_address_from_the_cluster_is_explained() {
     let cluster = cluster(2, 1).await;
     soon(cluster.wait_until(1, "CLUSTER SLOTS", |slots| slots.matches("127.0.0.1").count() == 4)).await;
     let mut links = Vec::new();
+    let mut addresses = Vec::new();
     cluster.url_via(|target| {
-        links.push(link(target));
-        links.last().unwrap().0
+        let (address, set_network) = link(target);
+        addresses.push(address);
+        links.push(set_network);
+        address
     });
-    let url = format!("redis+cluster://{}", links[1].0);
-    assert_explained(&url, [&links[0].1, &links[2].1], "cluster-announce-ip").await;
+    // The second primary is the seed. The faults affect the first primary and its replica.
+    let url = format!("redis+cluster://{}", addresses[1]);
+    assert_explained(&url, &links[0], &links[2], "cluster-announce-ip").await;
 }

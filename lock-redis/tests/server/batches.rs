@@ -8,7 +8,7 @@ use lock_core::{Attempt, Backend, Claim, ErrorKind, Extension, FencingToken, Rel
 use lock_lab::{link, soon};
 use lock_redis::RedisBackend;
 
-use crate::support::{LONG, Redis, acquires, backend_at, claim, cluster, until};
+use crate::support::{LONG, Redis, SLOT, acquires, backend_at, claim, cluster, until};
 
 fn claims(start: &str, count: usize) -> Vec<Claim> {
     (0..count).map(|number| claim(&format!("{start}{number}"))).collect()
@@ -67,13 +67,12 @@ pub(crate) async fn a_claim_that_fails_does_not_affect_the_others_in_its_batch()
     released.unsure = false;
     exhausted.above = Some(FencingToken::MAX);
 
-    let (is_denied, is_unexpected) = (Some(ErrorKind::Denied), Some(ErrorKind::Unexpected));
     for (bad, kind) in [
-        (wrong_type, is_denied),
-        (denied, is_denied),
+        (wrong_type, Some(ErrorKind::Denied)),
+        (denied, Some(ErrorKind::Denied)),
         (held, None),
-        (released, is_unexpected),
-        (exhausted, is_unexpected),
+        (released, Some(ErrorKind::Unexpected)),
+        (exhausted, Some(ErrorKind::Unexpected)),
     ] {
         let mut claims = claims("a", 20);
         claims[10] = bad;
@@ -104,10 +103,12 @@ pub(crate) async fn a_batch_outlives_its_first_caller_and_a_lost_response_fails_
     let mut requests = Vec::from_iter(first.iter().map(|claim| backend.try_acquire(claim)));
     // The first request is sent alone, and the second opens the batch.
     let done = Vec::from_iter(requests.iter_mut().map(|request| request.now_or_never()));
-    let others = requests.into_iter().zip(done).skip(2);
-    for attempt in
-        join_all(others.map(async |(request, done)| if let Some(done) = done { done } else { request.await })).await
-    {
+    // Skipping these two requests cancels them.
+    let others = requests.into_iter().zip(done).skip(2).map(async |(request, done)| match done {
+        Some(attempt) => attempt,
+        None => request.await,
+    });
+    for attempt in join_all(others).await {
         assert!(matches!(attempt, Ok(Attempt::Granted(_))), "{attempt:?}");
     }
 
@@ -141,8 +142,8 @@ pub(crate) async fn a_batch_stays_within_one_slot_and_is_split_during_a_migratio
     assert!(calls.parse::<usize>().unwrap() < 3 * 80 && !statistics.contains("CROSSSLOT"), "{statistics}");
 
     join_all(all.iter().map(|claim| acquires(&backend, claim))).await;
-    soon(cluster.begin_migration(3300, 0, 1)).await;
+    soon(cluster.begin_migration(SLOT, 0, 1)).await;
     extend_and_release(&backend, &all[..20]).await;
-    soon(cluster.move_keys(3300, 0, 1)).await;
+    soon(cluster.move_keys(SLOT, 0, 1)).await;
     extend_and_release(&backend, &all[20..]).await;
 }

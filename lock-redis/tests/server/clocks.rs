@@ -6,7 +6,7 @@ use lock_core::{Attempt, Backend, Claim, Extension, Level, Release};
 use lock_lab::{RedisCluster, SentinelGroup, Server, WallClocks, soon};
 use lock_redis::RedisBackend;
 
-use crate::support::{LONG, SLOT, acquires, backend_at, claim, cluster, finding, is_refused, reader, until};
+use crate::support::{LONG, SLOT, acquires, assert_refused, backend_at, claim, cluster, finding, reader, until};
 
 /// Starts a cluster in which the clock of `node` has always been ahead by `seconds`.
 async fn cluster_with_clock(replicas: usize, node: usize, seconds: i64) -> (RedisCluster, WallClocks) {
@@ -43,11 +43,9 @@ pub(crate) async fn holders_keep_their_ttl_when_keys_move_to_a_clock_that_is_ahe
         let backend = backend_at(&cluster.url());
         let exclusive = claim("{b}");
         acquires(&backend, &exclusive).await;
-        let [extending, leaving, idle] = [
-            acquire_shared(&backend, LONG).await,
-            acquire_shared(&backend, LONG * 2).await,
-            acquire_shared(&backend, LONG).await,
-        ];
+        let extending = acquire_shared(&backend, LONG).await;
+        let leaving = acquire_shared(&backend, LONG * 2).await;
+        let idle = acquire_shared(&backend, LONG).await;
         let others = join_all((0..others).map(|_| acquire_shared(&backend, LONG))).await;
         soon(cluster.begin_migration(SLOT, 0, 1)).await;
         soon(cluster.finish_migration(SLOT, 0, 1)).await;
@@ -65,7 +63,7 @@ pub(crate) async fn holders_keep_their_ttl_when_keys_move_to_a_clock_that_is_ahe
         for reader in [&leaving, &extending].into_iter().chain(&others) {
             assert_eq!(backend.release(reader).await.unwrap(), Release::Released);
             assert_unchanged(&idle).await;
-            is_refused(&backend, &claim("{b}read")).await;
+            assert_refused(&backend, &claim("{b}read")).await;
         }
         assert_eq!(backend.release(&idle).await.unwrap(), Release::Released);
         acquires(&backend, &claim("{b}read")).await;

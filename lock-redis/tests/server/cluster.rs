@@ -6,7 +6,9 @@ use lock_lab::{Port, RedisCluster, USUAL_TTL, refusal, soon, write_certificates}
 use lock_redis::{RedisBackend, RedisConfig};
 use tempfile::TempDir;
 
-use crate::support::{LONG, NAMES, Redis, acquires, assert_fails, backend_at, claim, cluster, finding, is_refused};
+use crate::support::{
+    LONG, NAMES, Redis, SLOT, acquires, assert_fails, assert_refused, backend_at, claim, cluster, finding,
+};
 
 async fn names(backend: &RedisBackend) -> Vec<String> {
     backend.list("", None).await.unwrap().items.iter().map(|holder| holder.name.to_string()).collect()
@@ -14,6 +16,7 @@ async fn names(backend: &RedisBackend) -> Vec<String> {
 
 pub(crate) async fn any_name_works_with_one_request_to_its_primary() {
     let cluster = cluster(3, 0).await;
+    // All names of up to four of these characters: each of the 40 shorter ones is extended in three ways.
     let mut all = vec![String::new()];
     for index in 0..40 {
         all.extend(["{", "}", "é"].map(|next| format!("{}{next}", all[index])));
@@ -29,7 +32,9 @@ pub(crate) async fn any_name_works_with_one_request_to_its_primary() {
         assert_eq!(names(&backend).await, all, "{prefix}");
         let mut used = 0;
         for node in 0..3 {
-            used += usize::from(cluster.command(node, "DBSIZE").await.unwrap() != ":0\r\n");
+            if cluster.command(node, "DBSIZE").await.unwrap() != ":0\r\n" {
+                used += 1;
+            }
             cluster.command(node, "CONFIG RESETSTAT").await.unwrap();
         }
         assert_eq!(used, if prefix == "{locks}:" { 1 } else { 3 }, "{prefix}");
@@ -56,7 +61,7 @@ pub(crate) async fn plain_clients_exclude_and_are_excluded() {
     for (node, name) in NAMES.into_iter().enumerate() {
         let set = format!("SET lock:{name} other NX PX 600000");
         assert_eq!(cluster.command(node, &set).await.unwrap(), "+OK\r\n");
-        is_refused(&backend, &claim(name)).await;
+        assert_refused(&backend, &claim(name)).await;
         backend.force_release(&name.parse().unwrap(), None).await.unwrap();
         acquires(&backend, &claim(name)).await;
         assert_eq!(cluster.command(node, &set).await.unwrap(), "$-1\r\n");
@@ -90,10 +95,10 @@ pub(crate) async fn announced_host_names_and_unknown_endpoints_are_followed() {
         // `{b}` is in slot 3300, which moves to `slot_owner`.
         let held = claim("{b}");
         let token = acquires(&backend, &held).await;
-        soon(cluster.begin_migration(3300, 1 - slot_owner, slot_owner)).await;
-        soon(cluster.move_keys(3300, 1 - slot_owner, slot_owner)).await;
+        soon(cluster.begin_migration(SLOT, 1 - slot_owner, slot_owner)).await;
+        soon(cluster.move_keys(SLOT, 1 - slot_owner, slot_owner)).await;
         assert_eq!(backend.inspect(&held.name).await.unwrap().unwrap().token, Some(token));
-        soon(cluster.finish_migration(3300, 1 - slot_owner, slot_owner)).await;
+        soon(cluster.finish_migration(SLOT, 1 - slot_owner, slot_owner)).await;
         assert_eq!(acquires(&backend, &held).await, token);
     }
 }
@@ -171,7 +176,7 @@ pub(crate) async fn list_and_the_preflight_cover_every_primary_or_fail() {
     let findings = backend.quick_preflight(LONG).await;
     assert_eq!(finding(&findings, "connection").level, Level::Warning, "{findings:#?}");
     assert!(refusal(findings).is_none());
-    is_refused(&backend, &claim(NAMES[0])).await;
+    assert_refused(&backend, &claim(NAMES[0])).await;
 }
 
 pub(crate) async fn a_primary_that_may_have_been_replaced_is_not_listed() {
@@ -259,7 +264,7 @@ pub(crate) async fn a_node_in_a_plain_url_gets_the_correct_url() {
     // The node that serves the prefix's hash tag has all locks, under the keys of a single server.
     let direct = backend_at(&format!("redis://{}?prefix={{b}}:", cluster.servers()[0].address()));
     let token = acquires(&direct, &claim("a")).await;
-    is_refused(&backend_at(&format!("{}?prefix={{b}}:", cluster.url())), &claim("a")).await;
+    assert_refused(&backend_at(&format!("{}?prefix={{b}}:", cluster.url())), &claim("a")).await;
     assert_eq!(names(&direct).await, ["a"]);
     assert!(cluster.command(0, r#"GET "{b}:\thighest token""#).await.unwrap().contains(&token.to_string()));
 }

@@ -7,7 +7,7 @@ use lock_core::{Backend, Error, ErrorKind, Extension, Level, LockClient, Release
 use lock_lab::{link, refusal, soon};
 use tokio::time::sleep;
 
-use crate::support::{LONG, NAMES, SLOT, acquires, backend_at, claim, cluster, is_refused, until};
+use crate::support::{LONG, NAMES, SLOT, acquires, assert_refused, backend_at, claim, cluster, until};
 
 fn assert_unavailable(error: &Error, part: &str, has_no_effect: bool) {
     assert!(error.to_string().contains(part), "{error}");
@@ -39,7 +39,7 @@ pub(crate) async fn a_lock_stays_usable_while_its_slot_migrates() {
     }
     assert_eq!(backend.release(&released).await.unwrap(), Release::Released);
     let findings = backend.preflight(LONG).await;
-    assert!(findings.iter().any(|it| (it.check, it.level) == ("resharding", Level::Warning)), "{findings:#?}");
+    assert!(findings.iter().any(|it| it.check == "resharding" && it.level == Level::Warning), "{findings:#?}");
     // With this prefix, the test lock is in the migrating slot too.
     assert!(refusal(backend_at(&format!("{}?prefix={{b}}:", cluster.url())).preflight(LONG).await).is_none());
     cluster.command(1, "ACL SETUSER app on nopass allkeys +@all -asking").await.unwrap();
@@ -48,7 +48,7 @@ pub(crate) async fn a_lock_stays_usable_while_its_slot_migrates() {
     assert!(denied.inspect(&held.name).await.unwrap_err().to_string().contains("'asking'"));
 
     soon(cluster.finish_migration(SLOT, 0, 1)).await;
-    is_refused(&backend, &claim("{b}held")).await;
+    assert_refused(&backend, &claim("{b}held")).await;
     assert_eq!(backend.release(&in_doubt).await.unwrap(), Release::NotHeld);
     assert!(backend.try_acquire(&in_doubt).await.unwrap_err().to_string().contains("RELEASED"));
     assert!(acquires(&backend, &claim("{b}free")).await > highest);
@@ -123,7 +123,7 @@ pub(crate) async fn a_request_that_may_have_run_is_not_resent() {
         links[0](Network::Healthy);
     });
     assert_unavailable(&result.unwrap_err(), "redis at", false);
-    is_refused(&direct, &claim("{b}")).await;
+    assert_refused(&direct, &claim("{b}")).await;
 }
 
 pub(crate) async fn a_replicated_lock_survives_a_planned_failover() {

@@ -9,7 +9,7 @@ use lock_lab::{Direction, Flow, RedisCluster, Relay, soon};
 use lock_redis::RedisBackend;
 use tokio::time::sleep;
 
-use crate::support::{LONG, NAMES, Redis, SLOT, acquires, backend_at, claim, cluster, is_refused, until};
+use crate::support::{LONG, NAMES, Redis, SLOT, acquires, assert_refused, backend_at, claim, cluster, until};
 
 fn backend_via(seeds: &[SocketAddr]) -> RedisBackend {
     backend_at(&format!("redis+cluster://{}", Vec::from_iter(seeds.iter().map(ToString::to_string)).join(",")))
@@ -45,13 +45,13 @@ pub(crate) async fn an_idle_client_finds_its_lock_after_an_address_was_reused() 
         soon(cluster.wait_until(2, "CLUSTER NODES", |nodes| nodes.contains(" 3300 "))).await;
         acquires(&backend_at(&cluster.url()), &claim("{b}")).await;
         reuse(&relays[0], successor, &idle).await;
-        is_refused(&idle, &claim("{b}")).await;
+        assert_refused(&idle, &claim("{b}")).await;
 
         // The cluster still has this address for other slots, as it does for a node that has died.
         for _ in 0..4 {
             let error = idle.try_acquire(&claim(NAMES[0])).await.unwrap_err();
             assert!(error.had_no_effect() && error.to_string().contains(&relays[0].address().to_string()), "{error}");
-            is_refused(&idle, &claim("{b}")).await;
+            assert_refused(&idle, &claim("{b}")).await;
         }
     }
     assert_eq!(foreign.command(0, "DBSIZE").await.unwrap(), ":0\r\n");
@@ -65,7 +65,7 @@ pub(crate) async fn a_new_client_follows_the_seeds_that_agree() {
     slow.set(Direction::ToClient, Flow::Delay(Duration::from_millis(100)));
     let mut seeds = [foreign.servers()[0].address(), cluster.servers()[0].address(), slow.address()];
     for _ in 0..3 {
-        is_refused(&backend_via(&seeds), &claim("a")).await;
+        assert_refused(&backend_via(&seeds), &claim("a")).await;
         seeds.rotate_left(1);
     }
     let error = backend_via(&seeds[..2]).try_acquire(&claim("a")).await.unwrap_err();
@@ -88,7 +88,7 @@ pub(crate) async fn a_client_changes_its_cluster_only_with_a_majority_of_the_see
     relays[1].point_to(new.servers()[0].address());
     relays[1].heal();
     soon(until(async || backend.inspect(&claim("{b}").name).await.is_ok())).await;
-    is_refused(&backend, &claim("{b}")).await;
+    assert_refused(&backend, &claim("{b}")).await;
 }
 
 /// The promoted replica reports no other node that the client knows, and may not list the failed ones.
@@ -118,7 +118,7 @@ pub(crate) async fn the_only_replica_can_take_over_whether_or_not_the_client_has
         spare.command(0, "CLUSTER FAILOVER TAKEOVER").await.unwrap();
         soon(spare.wait_for_primary(0, 0)).await;
         soon(until(async || backend.inspect(&claim("a").name).await.is_ok())).await;
-        is_refused(&backend, &claim("a")).await;
+        assert_refused(&backend, &claim("a")).await;
     }
 }
 
@@ -126,7 +126,8 @@ pub(crate) async fn the_only_replica_can_take_over_whether_or_not_the_client_has
 pub(crate) async fn a_node_that_has_moved_to_another_cluster_is_not_trusted() {
     let cluster = cluster(2, 0).await;
     let url = format!("redis+cluster://{}", cluster.servers()[1].address());
-    let [connected, unconnected] = [(); 2].map(|()| backend_at(&url));
+    let connected = backend_at(&url);
+    let unconnected = backend_at(&url);
     connected.inspect(&claim("{b}").name).await.unwrap();
     unconnected.inspect(&claim(NAMES[2]).name).await.unwrap();
     soon(cluster.begin_migration(SLOT, 0, 1)).await;
@@ -142,9 +143,9 @@ pub(crate) async fn a_node_that_has_moved_to_another_cluster_is_not_trusted() {
     for node in [0, 1] {
         soon(cluster.wait_for_primary(node, 0)).await;
     }
-    is_refused(&unconnected, &claim("{b}")).await;
+    assert_refused(&unconnected, &claim("{b}")).await;
     // An open connection is checked again once it has been idle for 15 s.
     sleep(Duration::from_secs(15)).await;
-    is_refused(&connected, &claim("{b}")).await;
+    assert_refused(&connected, &claim("{b}")).await;
     assert_eq!(cluster.command(0, "DBSIZE").await.unwrap(), ":0\r\n");
 }

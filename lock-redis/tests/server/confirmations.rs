@@ -6,7 +6,7 @@ use lock_core::{Backend, Error, ErrorKind, Extension, LockClient, Release};
 use lock_lab::{Relay, Server, redis, refusal, soon};
 use lock_redis::RedisBackend;
 
-use crate::support::{LONG, Redis, acquires, claim, config, is_refused, plain, until};
+use crate::support::{LONG, Redis, acquires, assert_refused, claim, config, plain, until};
 
 /// A primary and its replica. Pausing the replica stops the confirmations.
 struct Pair {
@@ -62,7 +62,7 @@ pub(crate) async fn a_grant_or_extension_counts_only_after_its_confirmation() {
     assert_unconfirmed(&backend().extend(&shorter).await.unwrap_err());
     assert_unconfirmed(&backend().extend(&held).await.unwrap_err());
     // A refusal needs no confirmation, and the backend has not released the lock.
-    is_refused(&backend(), &claim("unconfirmed")).await;
+    assert_refused(&backend(), &claim("unconfirmed")).await;
     assert!(matches!(backend().extend(&claim("held")).await, Ok(Extension::Lost)));
 
     pair.replica.continue_().unwrap();

@@ -11,11 +11,17 @@ use crate::support::{LONG, Redis, backend_at, claim, cluster, plain, sentinel_gr
 
 const DELAY: Duration = Duration::from_secs(2);
 
-/// The modes of the holder and of its rival, for each lock. The rival's last requests share a batch.
-const MODES: [(Mode, Mode); 8] = {
-    let mut modes = [(Mode::Exclusive, Mode::Exclusive); 8];
-    modes[1].1 = Mode::Shared;
-    modes[2].0 = Mode::Shared;
+#[derive(Clone, Copy)]
+struct Modes {
+    holder: Mode,
+    rival: Mode,
+}
+
+/// The modes for each lock. The rival's last requests share a batch.
+const MODES: [Modes; 8] = {
+    let mut modes = [Modes { holder: Mode::Exclusive, rival: Mode::Exclusive }; 8];
+    modes[1].rival = Mode::Shared;
+    modes[2].holder = Mode::Shared;
     modes
 };
 
@@ -56,9 +62,9 @@ impl Clients {
     /// Acquires the locks and never extends them. Returns when the last lease expires.
     async fn pause_holder(self, holder: &RedisBackend) -> BootTime {
         let mut deadline = Clock::system().now();
-        for (lock, (mode, _)) in MODES.into_iter().enumerate() {
+        for (lock, modes) in MODES.into_iter().enumerate() {
             let sent = Clock::system().now();
-            let attempt = self.claim(lock, mode).try_acquire_on(holder).await;
+            let attempt = self.claim(lock, modes.holder).try_acquire_on(holder).await;
             let Ok(Attempt::Granted(grant)) = attempt else { panic!("{attempt:?}") };
             deadline = sent + grant.ttl;
         }
@@ -67,14 +73,15 @@ impl Clients {
 
     /// Asserts that `rival` becomes a second holder without the option, and waits for the `deadline` with it.
     async fn check_rival(self, rival: &RedisBackend, deadline: BootTime) {
-        let claims = Vec::from_iter(MODES.into_iter().enumerate().map(|(lock, (_, mode))| self.claim(lock, mode)));
+        let claims = Vec::from_iter(MODES.into_iter().enumerate().map(|(lock, modes)| self.claim(lock, modes.rival)));
         let started = Clock::system().now();
         let first = request(rival, &claims[0]).await;
         let others = join_all(claims[1..].iter().map(|claim| request(rival, claim))).await;
         let is_granted = |attempt: &Result<Attempt>| matches!(attempt, Ok(Attempt::Granted(_)));
         if !self.has_delay {
             assert!(is_granted(&first) && others.iter().all(is_granted), "{first:?}, {others:?}");
-            return assert!(Clock::system().now() < deadline);
+            assert!(Clock::system().now() < deadline);
+            return;
         }
         let error = first.unwrap_err();
         assert!(error.had_no_effect() && error.retry_after() >= Some(DELAY), "{error:?}");
@@ -116,8 +123,16 @@ async fn replicate(replica: &Redis, primary: &Redis) {
     soon(until(async || is_linked(replica.command("INFO replication").await))).await;
 }
 
-/// Returns a primary and its replica, which has the marker but not the holder's locks, and the holder's deadline.
-async fn lagging_replica(clients: Clients) -> (Redis, Redis, RedisBackend, BootTime) {
+/// A primary and its replica, which has the marker but not the holder's locks.
+struct LaggingReplica {
+    primary: Redis,
+    replica: Redis,
+    /// The holder's backend, and when its last lease expires.
+    backend: RedisBackend,
+    deadline: BootTime,
+}
+
+async fn lagging_replica(clients: Clients) -> LaggingReplica {
     let (primary, replica) = tokio::join!(start_replicable(), start_replicable());
     replicate(&replica, &primary).await;
     let backend = clients.connect(&url(&primary)).await;
@@ -128,7 +143,7 @@ async fn lagging_replica(clients: Clients) -> (Redis, Redis, RedisBackend, BootT
         let _: redis::Value = primary.command(command).await;
     }
     let deadline = clients.pause_holder(&backend).await;
-    (primary, replica, backend, deadline)
+    LaggingReplica { primary, replica, backend, deadline }
 }
 
 pub(crate) async fn an_empty_restart() {
@@ -182,7 +197,7 @@ pub(crate) async fn a_flush() {
 
 pub(crate) async fn a_promotion() {
     with_and_without(async |clients| {
-        let (primary, replica, _, deadline) = lagging_replica(clients).await;
+        let LaggingReplica { primary, replica, deadline, .. } = lagging_replica(clients).await;
         primary.server.kill().unwrap();
         let () = replica.command("REPLICAOF NO ONE").await;
         clients.check_rival(&clients.open(&url(&replica)), deadline).await;
@@ -193,7 +208,7 @@ pub(crate) async fn a_promotion() {
 /// The first primary keeps its run ID and its connections, and gets its own marker back.
 pub(crate) async fn a_fail_back() {
     with_and_without(async |clients| {
-        let (primary, replica, backend, deadline) = lagging_replica(clients).await;
+        let LaggingReplica { primary, replica, backend, deadline } = lagging_replica(clients).await;
         let () = replica.command("REPLICAOF NO ONE").await;
         replicate(&primary, &replica).await;
         let () = primary.command("REPLICAOF NO ONE").await;
@@ -235,7 +250,7 @@ pub(crate) async fn a_failover_in_a_cluster() {
 /// A replica that starts without its primary's address keeps the replication ID of its snapshot, also when promoted.
 pub(crate) async fn a_takeover_by_a_restarted_replica() {
     with_and_without(async |clients| {
-        let (primary, replica, _, deadline) = lagging_replica(clients).await;
+        let LaggingReplica { primary, replica, deadline, .. } = lagging_replica(clients).await;
         let () = replica.command("SAVE").await;
         primary.server.kill().unwrap();
         replica.server.kill().unwrap();

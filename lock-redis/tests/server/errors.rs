@@ -33,10 +33,13 @@ pub(crate) async fn maxclients_does_not_end_a_wait() {
     let redis = Redis::start().await;
     let _: () = redis.command("CONFIG SET maxclients 1").await;
     let lock = redis.client().lock("a");
+    let rejected_connections = async || {
+        let stats: String = redis.command("INFO stats").await;
+        let count = stats.lines().find_map(|line| line.strip_prefix("rejected_connections:"));
+        count.map_or(0, |count| count.parse::<u32>().unwrap())
+    };
     let recover = async {
-        while !redis.command::<String>("INFO stats").await.lines().any(|line| {
-            line.strip_prefix("rejected_connections:").is_some_and(|count| count.parse::<u32>().unwrap() >= 3)
-        }) {
+        while rejected_connections().await < 3 {
             sleep(Duration::from_millis(20)).await;
         }
         let _: () = redis.command("CONFIG SET maxclients 100").await;

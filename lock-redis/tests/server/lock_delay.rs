@@ -6,7 +6,8 @@ use lock_lab::{Data, REDIS_DURABLE, soon};
 use lock_redis::RedisBackend;
 
 use crate::support::{
-    LONG, Redis, SLOT, acquires, assert_fails, backend_at, claim, cluster, finding, is_refused, reader, sentinel_group,
+    LONG, Redis, SLOT, acquires, assert_fails, assert_refused, backend_at, claim, cluster, finding, reader,
+    sentinel_group,
 };
 
 const MARKER: &str = "lock:\tdelay";
@@ -125,7 +126,7 @@ pub(crate) async fn it_adds_no_round_trip_and_nothing_without_the_option() {
     assert!(!redis.query::<bool>(&["EXISTS", MARKER]).await);
     set_marker(&redis, 0).await;
     let backend = delayed(&redis, LONG);
-    is_refused(&backend, &claim("a")).await;
+    assert_refused(&backend, &claim("a")).await;
     for (backend, name, infos) in [(&plain, "b", 0), (&backend, "c", 1)] {
         let () = redis.command("CONFIG RESETSTAT").await;
         acquires(backend, &claim(name)).await;

@@ -44,7 +44,8 @@ pub(crate) async fn without_permission_to_subscribe_a_waiter_polls() {
     let redis = Redis::start().await;
     let _: () = redis.command("ACL SETUSER app on nopass ~lock:* resetchannels +@all").await;
     let backend = RedisBackend::new(redis.config().with_user("app"));
-    let (holder, lock) = (redis.client(), LockClient::new(backend).lock("a").ttl(LONG));
+    let holder = redis.client();
+    let lock = LockClient::new(backend).lock("a").ttl(LONG);
     let guard = holder.lock("a").ttl(LONG).acquire().await.unwrap();
     let waiter = tokio::spawn(async move { lock.acquire().await });
     until(async || redis.calls("evalsha").await >= 2).await;
@@ -71,11 +72,11 @@ pub(crate) async fn a_client_resubscribes_after_its_connection_is_killed() {
     for round in 1..=3 {
         // The holder subscribes too.
         until(async || redis.command::<Vec<String>>("PUBSUB CHANNELS lock:a").await.len() == 1).await;
-        until(async || redis.command::<(String, u64)>("PUBSUB NUMSUB lock:a").await.1 == 2).await;
+        until(async || redis.subscribers("lock:a").await == 2).await;
         let killed: u64 = redis.command("CLIENT KILL TYPE pubsub").await;
         assert_eq!(killed, 2, "round {round}");
     }
-    until(async || redis.command::<(String, u64)>("PUBSUB NUMSUB lock:a").await.1 == 2).await;
+    until(async || redis.subscribers("lock:a").await == 2).await;
     assert!(guard.is_held());
     guard.release().await.unwrap();
     acquired_soon(waiter).await.release().await.unwrap();
@@ -92,7 +93,7 @@ pub(crate) async fn a_client_unsubscribes_when_its_last_waiter_leaves() {
     // The same client can subscribe again.
     let guard = redis.client().lock("a").ttl(LONG).acquire().await.unwrap();
     let waiter = tokio::spawn(async move { client.lock("a").acquire().await });
-    until(async || redis.command::<(String, u64)>("PUBSUB NUMSUB lock:a").await.1 == 2).await;
+    until(async || redis.subscribers("lock:a").await == 2).await;
     guard.release().await.unwrap();
     acquired_soon(waiter).await.release().await.unwrap();
 }
@@ -125,7 +126,7 @@ pub(crate) async fn a_watch_that_starts_in_an_outage_reports_a_later_loss() {
     let watch = tokio::spawn(async move { backend.watch(&claim, Watching::Grant).await });
     timeout(SOON, relay.until(|counts| counts.connections > 0 && counts.open == 0)).await.unwrap();
     relay.point_to(redis.server.address());
-    until(async || redis.command::<(String, u64)>("PUBSUB NUMSUB lock:a").await.1 == 1).await;
+    until(async || redis.subscribers("lock:a").await == 1).await;
     assert!(!watch.is_finished());
     redis.client().lock("a").force_release(None).await.unwrap();
     timeout(SOON, watch).await.expect("the holder was not notified").unwrap();

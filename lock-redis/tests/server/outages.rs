@@ -125,7 +125,8 @@ pub(crate) async fn a_holder_is_notified_immediately_when_a_restart_loses_its_lo
 
 /// Field case A14 in docs/testing.md: after a failover, the same address leads to another server.
 pub(crate) async fn a_client_reconnects_to_the_new_primary_after_a_demotion() {
-    let (old, new) = (Redis::start().await, Server::start(redis).await.unwrap());
+    let old = Redis::start().await;
+    let new = Server::start(redis).await.unwrap();
     let relay = Relay::to(old.server.address()).await.unwrap();
     let locks = LockClient::new(RedisBackend::new(config(relay.address())));
     let guard = locks.lock("a").ttl(LONG).acquire().await.unwrap();

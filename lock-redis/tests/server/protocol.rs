@@ -6,7 +6,7 @@ use lock_lab::{Data, Relay};
 use lock_redis::RedisBackend;
 use rslock::LockManager;
 
-use crate::support::{LONG, Redis, acquires, claim, config, is_refused, reader};
+use crate::support::{LONG, Redis, acquires, assert_refused, claim, config, reader};
 
 pub(crate) async fn each_call_is_one_round_trip_and_one_more_after_a_script_flush() {
     let redis = Redis::start().await;
@@ -39,10 +39,11 @@ pub(crate) async fn each_call_is_one_round_trip_and_one_more_after_a_script_flus
 
 pub(crate) async fn plain_clients_exclude_and_are_excluded() {
     let redis = Redis::start().await;
-    let (backend, claim) = (redis.backend(), claim("a"));
+    let backend = redis.backend();
+    let claim = claim("a");
     let response: Option<String> = redis.command("SET lock:a outsider NX PX 600000").await;
     assert!(response.is_some());
-    is_refused(&backend, &claim).await;
+    assert_refused(&backend, &claim).await;
     assert_eq!(backend.extend(&claim).await.unwrap(), Extension::Lost);
     assert_eq!(backend.release(&claim).await.unwrap(), Release::NotHeld);
     let holder = backend.inspect(&claim.name).await.unwrap().unwrap();
@@ -57,7 +58,7 @@ pub(crate) async fn plain_clients_exclude_and_are_excluded() {
 
     // Some clients set a lock without a TTL.
     let _: () = redis.command("SET lock:a outsider").await;
-    is_refused(&backend, &claim).await;
+    assert_refused(&backend, &claim).await;
     assert_eq!(backend.inspect(&claim.name).await.unwrap().unwrap().remaining, None);
     assert_eq!(backend.force_release(&claim.name, None).await.unwrap(), Release::Released);
     acquires(&backend, &claim).await;
@@ -67,9 +68,10 @@ pub(crate) async fn rslock_excludes_and_is_excluded() {
     let redis = Redis::start().await;
     let mut manager = LockManager::new(vec![format!("redis://{}", redis.server.address())]);
     manager.set_retry(1, Duration::from_millis(1));
-    let (backend, claim) = (redis.backend(), claim("a"));
+    let backend = redis.backend();
+    let claim = claim("a");
     let lock = manager.lock(b"lock:a", LONG).await.unwrap();
-    is_refused(&backend, &claim).await;
+    assert_refused(&backend, &claim).await;
     assert!(backend.inspect(&claim.name).await.unwrap().unwrap().token.is_none());
     manager.unlock(&lock).await;
     acquires(&backend, &claim).await;
@@ -80,7 +82,8 @@ pub(crate) async fn rslock_excludes_and_is_excluded() {
 
 pub(crate) async fn a_key_of_another_type_is_named_in_the_error_and_left_unchanged() {
     let redis = Redis::start().await;
-    let (backend, claim) = (redis.backend(), claim("a"));
+    let backend = redis.backend();
+    let claim = claim("a");
     let _: () = redis.command("HSET lock:a field value").await;
     for error in [backend.try_acquire(&claim).await.unwrap_err(), backend.inspect(&claim.name).await.unwrap_err()] {
         assert_eq!(error.kind(), ErrorKind::Denied);
@@ -182,7 +185,7 @@ pub(crate) async fn prefixes_and_databases_isolate_locks() {
         acquires(backend, &claim("a")).await;
     }
     for backend in &backends {
-        is_refused(backend, &claim("a")).await;
+        assert_refused(backend, &claim("a")).await;
     }
     // Every key starts with the prefix, so that an ACL can limit a user to it.
     let keys: Vec<String> = redis.command("KEYS *").await;

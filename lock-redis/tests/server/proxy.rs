@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
-use crate::support::{LONG, Redis, acquires, assert_fails, backend_at, claim, config, is_refused};
+use crate::support::{LONG, Redis, acquires, assert_fails, assert_refused, backend_at, claim, config};
 
 async fn start_proxy(servers: &[SocketAddr], settings: &str) -> Server {
     let [proxy] =
@@ -37,7 +37,7 @@ pub(crate) async fn twemproxy_forwards_everything_that_the_client_sends() {
     let mut listed = 0;
     for server in &direct {
         let holders = server.list("", None).await.unwrap().items;
-        is_refused(server, &claim(holders[0].name.as_str())).await;
+        assert_refused(server, &claim(holders[0].name.as_str())).await;
         listed += holders.len();
     }
     assert_eq!(listed, 100);

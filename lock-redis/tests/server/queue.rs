@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::access::findings;
 use crate::support::waiter::{TURN, Waiter, holder};
-use crate::support::{LONG, Redis, acquires, backend_at, claim, cluster, is_refused, sentinel_group, until};
+use crate::support::{LONG, Redis, acquires, assert_refused, backend_at, claim, cluster, sentinel_group, until};
 
 const QUEUE: &str = "lock:\tqueue a";
 const TURN_KEY: &str = "lock:\tturn a";
@@ -49,7 +49,7 @@ async fn is_served_in_order(url: &str) -> bool {
         }
         assert!(refusals.iter().all(|it| it.as_ref().is_some_and(|it| it.place.is_some())), "{url}: {refusals:?}");
         assert!(matches!(tried, Attempt::Contended(Contention { place: None, .. })), "{url}: {tried:?}");
-        waiters[0].is_notified().await;
+        waiters[0].wait_for_notification().await;
         assert_eq!(waiters[0].request().await, None, "{url}");
         std::mem::swap(&mut holder, &mut waiters[0]);
         waiters.swap(0, 1);
@@ -83,7 +83,7 @@ pub(crate) async fn a_handover_runs_as_many_commands_with_256_waiters_as_with_8(
 
         let () = redis.command("CONFIG RESETSTAT").await;
         holder.release().await;
-        waiters[0].is_notified().await;
+        waiters[0].wait_for_notification().await;
         assert_eq!(waiters[0].request().await, None);
         let commands = "evalsha publish mget set del pttl pexpire time zadd zrem zrange zrangebyscore";
         counts.push(join_all(commands.split(' ').map(|command| redis.calls(command))).await);
@@ -105,7 +105,7 @@ pub(crate) async fn only_the_second_waiter_checks_a_turn_that_was_not_missed() {
         let start = clock.now();
         waiters[0].release().await;
         assert_eq!(waiters[1].request().await, None);
-        waiters[2].is_notified().await;
+        waiters[2].wait_for_notification().await;
         waiters[2].request().await.unwrap();
         // On a slower machine, the timer for a missed turn may have fired before this check cancelled it.
         let is_in_time = clock.now().since(start) < TURN * 3 / 2;
@@ -125,7 +125,7 @@ pub(crate) async fn waiters_that_have_exited_are_skipped_immediately() {
     until(async || redis.query::<Vec<String>>(&["PUBSUB", "CHANNELS", "*queue a *"]).await.len() == 1).await;
     holder.release().await;
     assert_eq!((turn_owner(&redis).await, length(&redis).await), (waiter.claim.owner.to_string(), 1));
-    waiter.is_notified().await;
+    waiter.wait_for_notification().await;
     assert_eq!(waiter.request().await, None);
 }
 
@@ -141,7 +141,7 @@ pub(crate) async fn unresponsive_waiters_cost_one_turn_in_total_and_keep_their_o
         assert_eq!(length(&redis).await, 0);
 
         for resumed in paused.iter_mut().rev() {
-            resumed.is_notified().await;
+            resumed.wait_for_notification().await;
             // Its subscription may have lapsed. If a new one takes longer than a turn, the response has no place.
             let place = resumed.claim.place.clone();
             until(async || {
@@ -238,22 +238,22 @@ pub(crate) async fn clients_that_ignore_the_queue_notify_it_and_are_notified() {
     let mut outsider = Waiter::new(redis.backend());
     outsider.claim.may_queue = false;
     outsider.request().await.unwrap();
-    until(async || redis.command::<(String, u64)>("PUBSUB NUMSUB lock:a").await.1 == 3).await;
+    until(async || redis.subscribers("lock:a").await == 3).await;
     first.release().await;
-    outsider.is_notified().await;
+    outsider.wait_for_notification().await;
 
     let () = redis.command("SET lock:a outsider NX PX 600000").await;
     for waiter in &mut waiters {
-        waiter.is_notified().await;
+        waiter.wait_for_notification().await;
         waiter.request().await.unwrap();
     }
     sleep(TURN).await;
     let () = redis.command("DEL lock:a").await;
     let () = redis.command("PUBLISH lock:a released").await;
     // The first waiter has not missed its turn, so the second cannot overtake it.
-    waiters[1].is_notified().await;
+    waiters[1].wait_for_notification().await;
     waiters[1].request().await.unwrap();
-    waiters[0].is_notified().await;
+    waiters[0].wait_for_notification().await;
     assert_eq!(waiters[0].request().await, None);
     assert_eq!(redis.command::<Option<String>>("SET lock:a outsider NX PX 600000").await, None);
 }
@@ -311,18 +311,18 @@ pub(crate) async fn without_permission_for_the_queue_locks_work_and_the_prefligh
             "the client retries a denied command: {log:?}"
         );
         first.release().await;
-        queued.is_notified().await;
-        waiter.is_notified().await;
+        queued.wait_for_notification().await;
+        waiter.wait_for_notification().await;
         assert_eq!(waiter.request().await, None);
-        is_refused(&queued.backend, &queued.claim).await;
+        assert_refused(&queued.backend, &queued.claim).await;
         waiter.release().await;
         assert_eq!(queued.request().await, None);
     }
     let redis = Redis::start().await;
     let found = findings(&redis, &format!("~lock:* &lock:* {commands} +zadd +zrem +zrange +zrangebyscore")).await;
-    assert!(found.iter().any(|finding| (finding.check, finding.level) == ("queue", Level::Good)), "{found:?}");
+    assert!(found.iter().any(|finding| finding.check == "queue" && finding.level == Level::Good), "{found:?}");
     let found = findings(&redis, "~lock:* &lock:* +@all -subscribe").await;
-    assert!(found.iter().any(|finding| (finding.check, finding.level) == ("queue", Level::Note)), "{found:?}");
+    assert!(found.iter().any(|finding| finding.check == "queue" && finding.level == Level::Note), "{found:?}");
 }
 
 pub(crate) async fn a_damaged_queue_does_not_block_the_lock() {

@@ -3,7 +3,7 @@
 use lock_core::{Backend, ErrorKind, Level, LockClient, Watching};
 use lock_lab::{Server, redis, soon};
 
-use crate::support::{LONG, Redis, acquires, assert_fails, backend_at, claim, is_refused, sentinel_group, until};
+use crate::support::{LONG, Redis, acquires, assert_fails, assert_refused, backend_at, claim, sentinel_group, until};
 
 async fn start_without_hello() -> (Redis, String) {
     let redis = Redis::start_with(&["--rename-command", "HELLO", ""]).await;
@@ -12,7 +12,7 @@ async fn start_without_hello() -> (Redis, String) {
 }
 
 async fn wait_for_a_subscriber(redis: &Redis) {
-    until(async || redis.command::<(String, u32)>("PUBSUB NUMSUB lock:a").await.1 == 1).await;
+    until(async || redis.subscribers("lock:a").await == 1).await;
 }
 
 pub(crate) async fn a_server_without_hello_names_the_option_and_works_with_it() {
@@ -62,7 +62,7 @@ pub(crate) async fn both_connections_authenticate_and_no_error_shows_the_passwor
     let error = backend_at(&url(":wrong-s3cret@")).try_acquire(&claim("a")).await.unwrap_err();
     assert!(error.kind() == ErrorKind::Denied && !format!("{error:?}").contains("s3cret"), "{error:?}");
     let findings = backend_at(&url(":s3cret@")).preflight(LONG).await;
-    assert!(findings.iter().any(|it| (it.check, it.level) == ("notification", Level::Good)), "{findings:#?}");
+    assert!(findings.iter().any(|it| it.check == "notification" && it.level == Level::Good), "{findings:#?}");
 }
 
 pub(crate) async fn sentinels_and_replicas_use_resp2_too() {
@@ -73,7 +73,7 @@ pub(crate) async fn sentinels_and_replicas_use_resp2_too() {
     for server in [0, 3] {
         assert!(!group.command(server, "INFO commandstats").await.unwrap().contains("cmdstat_hello"));
     }
-    is_refused(&backend_at(&group.url()), &claim("a")).await;
+    assert_refused(&backend_at(&group.url()), &claim("a")).await;
     let sentinel = backend_at(&format!("redis://{}?protocol=resp2", group.servers()[3].address()));
     assert!(sentinel.preflight(LONG).await[0].remedy.contains("redis+sentinel://"));
 }

@@ -8,8 +8,8 @@ use lock_redis::{RedisBackend, RedisConfig, SentinelConfig, parts};
 use tempfile::TempDir;
 
 use crate::support::{
-    LONG, Redis, acquires, assert_fails, backend_at, claim, finding, is_refused, plain, sentinel_group, sentinel_of,
-    until,
+    LONG, Redis, acquires, assert_fails, assert_refused, backend_at, claim, finding, plain, sentinel_group,
+    sentinel_of, until,
 };
 
 pub(crate) async fn any_one_sentinel_is_enough_and_the_keys_are_unchanged() {
@@ -22,12 +22,12 @@ pub(crate) async fn any_one_sentinel_is_enough_and_the_keys_are_unchanged() {
     let backend = backend_at(&format!("redis+sentinel://{hosts}/main/2"));
     let direct = RedisBackend::new(primary.config().with_database(2));
     acquires(&backend, &claim("a")).await;
-    is_refused(&direct, &claim("a")).await;
+    assert_refused(&direct, &claim("a")).await;
 
     // A client that has found the primary does not depend on the sentinels.
     working.kill().unwrap();
     acquires(&direct, &claim("b")).await;
-    is_refused(&backend, &claim("b")).await;
+    assert_refused(&backend, &claim("b")).await;
     assert_eq!(backend.list("", None).await.unwrap().items.len(), 2);
 }
 
@@ -66,7 +66,7 @@ pub(crate) async fn the_sentinels_have_their_own_credentials() {
     acquires(&backend_at(&url("s3cret-app", "?sentinel_password=s3cret-sentinel")), &claim("a")).await;
     let options = format!("?sentinel_username=watcher&sentinel_password_file={}", file.display());
     let restricted = backend_at(&url("s3cret-app", &options));
-    is_refused(&restricted, &claim("a")).await;
+    assert_refused(&restricted, &claim("a")).await;
     assert_eq!(finding(&restricted.preflight(LONG).await, "events").level, Level::Warning);
 
     let misplaced = backend_at(&format!("redis://:s3cret-sentinel@{}", sentinel.address())).preflight(LONG).await;
@@ -83,7 +83,8 @@ pub(crate) async fn tls_covers_the_sentinels_and_the_primary() {
     let files = TempDir::new().unwrap();
     write_certificates(files.path()).unwrap();
     let [ca, cert, key] = ["ca.pem", "cert.pem", "key.pem"].map(|name| files.path().join(name).display().to_string());
-    let [primary_port, sentinel_port] = [(); 2].map(|()| Port::reserve().unwrap());
+    let primary_port = Port::reserve().unwrap();
+    let sentinel_port = Port::reserve().unwrap();
     let tls = |port: &Port| {
         let port = port.number().to_string();
         ["--tls-port", &port, "--tls-ca-cert-file", &ca, "--tls-cert-file", &cert, "--tls-key-file", &key]
@@ -97,7 +98,7 @@ pub(crate) async fn tls_covers_the_sentinels_and_the_primary() {
     .unwrap();
     let url = format!("rediss+sentinel://{}/main?cert={cert}&key={key}", sentinel_port.address());
     acquires(&backend_at(&format!("{url}&ca={ca}")), &claim("a")).await;
-    is_refused(&backend_at(&format!("redis://{}", primary.address())), &claim("a")).await;
+    assert_refused(&backend_at(&format!("redis://{}", primary.address())), &claim("a")).await;
     assert_fails(&url, ErrorKind::Denied, "certificate").await;
 }
 

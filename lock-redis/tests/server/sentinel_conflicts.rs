@@ -7,7 +7,7 @@ use lock_lab::{Data, Direction, Flow, Port, REDIS_DURABLE, Relay, Server, redis_
 use lock_redis::RedisBackend;
 use tokio::time::sleep;
 
-use crate::support::{LONG, Redis, acquires, backend_at, claim, finding, is_refused, plain, sentinel_of, until};
+use crate::support::{LONG, Redis, acquires, assert_refused, backend_at, claim, finding, plain, sentinel_of, until};
 
 fn backend_via(sentinels: &[SocketAddr]) -> RedisBackend {
     let hosts = Vec::from_iter(sentinels.iter().map(ToString::to_string)).join(",");
@@ -16,9 +16,9 @@ fn backend_via(sentinels: &[SocketAddr]) -> RedisBackend {
 
 /// Returns a primary on which the lock `a` is held, and an empty one.
 async fn real_and_stray() -> (Redis, Redis) {
-    let servers = tokio::join!(Redis::start(), Redis::start());
-    acquires(&servers.0.backend(), &claim("a")).await;
-    servers
+    let (real, stray) = tokio::join!(Redis::start(), Redis::start());
+    acquires(&real.backend(), &claim("a")).await;
+    (real, stray)
 }
 
 fn assert_conflict(error: &Error, servers: [&Redis; 2]) {
@@ -47,7 +47,7 @@ pub(crate) async fn the_sentinels_that_agree_win_although_they_respond_later() {
     for first in [sentinels[0].address(), slow[0].address()] {
         let mut addresses = [first, slow[1].address(), sentinels[2].address()];
         for _ in 0..3 {
-            is_refused(&backend_via(&addresses), &claim("a")).await;
+            assert_refused(&backend_via(&addresses), &claim("a")).await;
             addresses.rotate_left(1);
         }
     }
@@ -67,7 +67,7 @@ pub(crate) async fn a_tie_is_unavailable_until_another_sentinel_responds() {
 
     let _third = Server::start(|_| redis_sentinel(third.clone(), real.server.address())).await.unwrap();
     soon(until(async || backend.inspect(&claim("a").name).await.is_ok())).await;
-    is_refused(&backend, &claim("a")).await;
+    assert_refused(&backend, &claim("a")).await;
 }
 
 pub(crate) async fn a_client_does_not_move_to_a_stray_when_the_other_sentinels_fail() {
@@ -81,11 +81,16 @@ pub(crate) async fn a_client_does_not_move_to_a_stray_when_the_other_sentinels_f
     sleep(Duration::from_millis(2500)).await;
     assert_ne!(backend.extend(&held).await.unwrap(), Extension::Lost);
 
+    let can_extend = async || {
+        let Ok(extension) = backend.extend(&held).await else { return false };
+        assert_ne!(extension, Extension::Lost);
+        true
+    };
     sentinels[1].kill().unwrap();
-    soon(until(async || backend.extend(&held).await.map(|it| assert_ne!(it, Extension::Lost)).is_err())).await;
+    soon(until(async || !can_extend().await)).await;
     assert_conflict(&backend.try_acquire(&claim("a")).await.unwrap_err(), [&real, &stray]);
     sentinels[0].restart(Data::Lost).await.unwrap();
-    soon(until(async || backend.extend(&held).await.map(|it| assert_ne!(it, Extension::Lost)).is_ok())).await;
+    soon(until(can_extend)).await;
 }
 
 pub(crate) async fn the_epoch_of_another_deployment_is_no_failover() {
@@ -95,11 +100,11 @@ pub(crate) async fn the_epoch_of_another_deployment_is_no_failover() {
     let third = Relay::to(foreign.address()).await.unwrap();
     third.refuse();
     let backend = backend_via(&[sentinels[0].address(), sentinels[1].address(), third.address()]);
-    is_refused(&backend, &claim("a")).await;
+    assert_refused(&backend, &claim("a")).await;
     third.heal();
     soon(third.until(|counts| counts.connections > 0)).await;
     sleep(Duration::from_millis(2500)).await;
-    is_refused(&backend, &claim("a")).await;
+    assert_refused(&backend, &claim("a")).await;
 }
 
 pub(crate) async fn two_addresses_of_one_primary_are_no_conflict() {
@@ -135,5 +140,5 @@ pub(crate) async fn another_server_at_the_named_address_is_refused_but_a_restart
     address.point_to(real.server.address());
     sentinel.stop().unwrap();
     real.server.restart(Data::Kept).await.unwrap();
-    is_refused(&backend, &claim("a")).await;
+    assert_refused(&backend, &claim("a")).await;
 }

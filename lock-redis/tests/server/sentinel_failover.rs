@@ -5,7 +5,7 @@ use lock_core::{Backend, ErrorKind, LockClient};
 use lock_lab::{Relay, SentinelGroup, soon};
 use tokio::time::sleep;
 
-use crate::support::{LONG, acquires, backend_at, claim, is_refused, sentinel_group};
+use crate::support::{LONG, acquires, assert_refused, backend_at, claim, sentinel_group};
 
 fn client(url: &str) -> LockClient {
     LockClient::new(backend_at(url))
@@ -93,7 +93,7 @@ pub(crate) async fn clients_leave_an_old_primary_that_still_accepts_writes() {
     let subscriber = backend_at(&group.url());
     let poller = backend_at(&format!("{}?sentinel_username=poller&sentinel_password=p", group.url()));
     acquires(&subscriber, &claim("a")).await;
-    is_refused(&poller, &claim("a")).await;
+    assert_refused(&poller, &claim("a")).await;
     for sentinel in 3..6 {
         soon(group.wait_until(sentinel, "CLIENT LIST", |clients| clients.matches(" sub=2 ").count() == 1)).await;
     }

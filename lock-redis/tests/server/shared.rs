@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::access::findings;
 use crate::support::waiter::{TURN, Waiter, holder};
 use crate::support::{
-    LONG, Redis, SLOT, acquires, backend_at, claim, cluster, is_refused, reader, sentinel_group, until,
+    LONG, Redis, SLOT, acquires, assert_refused, backend_at, claim, cluster, reader, sentinel_group, until,
 };
 
 const INTENT: &str = "lock:\twriter a";
@@ -40,7 +40,8 @@ fn proxied(redis: &Redis) -> RedisBackend {
 pub(crate) async fn the_last_release_leaves_no_key_and_expired_readers_are_removed() {
     let redis = Redis::start().await;
     let backend = redis.backend();
-    let [first, last] = [acquire_shared(&backend, "a").await, acquire_shared(&backend, "a").await];
+    let first = acquire_shared(&backend, "a").await;
+    let last = acquire_shared(&backend, "a").await;
     let mut dead = reader("a");
     dead.ttl = Duration::from_millis(100);
     try_read(&backend, &dead).await.unwrap();
@@ -157,7 +158,8 @@ pub(crate) async fn an_intent_ends_with_its_own_claim_only() {
     let redis = Redis::start().await;
     let backend = redis.backend();
     acquire_shared(&backend, "a").await;
-    let [mut first, mut second] = [(); 2].map(|()| Waiter::new(proxied(&redis)));
+    let mut first = Waiter::new(proxied(&redis));
+    let mut second = Waiter::new(proxied(&redis));
     first.request().await.unwrap();
     second.request().await.unwrap();
     second.release().await;
@@ -227,7 +229,7 @@ pub(crate) async fn readers_stay_usable_while_their_slot_migrates() {
     }
     soon(cluster.finish_migration(SLOT, 0, 1)).await;
     assert_eq!(backend.holders(&stays.name).await.unwrap().len(), 1);
-    is_refused(&backend, &claim("{b}")).await;
+    assert_refused(&backend, &claim("{b}")).await;
     backend.release(&stays).await.unwrap();
     acquires(&backend, &claim("{b}")).await;
 }
@@ -238,6 +240,7 @@ pub(crate) async fn the_last_holder_frees_its_lock_at_each_stage_of_a_migration(
     let backend = backend_at(&cluster.url());
     let mut cases = Vec::new();
     for case in 0..16 {
+        // The bits of the number select every combination of these four conditions.
         let [has_moved, is_shared, is_forced, has_waiter] = [1, 2, 4, 8].map(|bit| case & bit != 0);
         let name = format!("{{b}}{case}");
         let mut held = if is_shared { acquire_shared(&backend, &name).await } else { claim(&name) };
@@ -248,7 +251,7 @@ pub(crate) async fn the_last_holder_frees_its_lock_at_each_stage_of_a_migration(
             // Its client exits, so the release empties the queue too.
             let mut waiting = claim(&name);
             waiting.may_queue = true;
-            is_refused(&backend_at(&cluster.url()), &waiting).await;
+            assert_refused(&backend_at(&cluster.url()), &waiting).await;
         }
         cases.push((has_moved, is_forced, held));
     }

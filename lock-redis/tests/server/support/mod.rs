@@ -53,6 +53,12 @@ impl Redis {
         stats.map_or(0, |stats| stats.split(',').next().unwrap().parse().unwrap())
     }
 
+    /// Returns how many clients are subscribed to `channel`.
+    pub(crate) async fn subscribers(&self, channel: &str) -> u64 {
+        let (_channel, count): (String, u64) = self.query(&["PUBSUB", "NUMSUB", channel]).await;
+        count
+    }
+
     pub(crate) async fn is_version(&self, prefix: &str) -> bool {
         self.command::<String>("INFO server").await.contains(&format!("redis_version:{prefix}"))
     }
@@ -130,7 +136,7 @@ pub(crate) async fn acquires(backend: &RedisBackend, claim: &Claim) -> FencingTo
 }
 
 /// Asserts that an attempt to acquire a held lock is refused.
-pub(crate) async fn is_refused(backend: &RedisBackend, claim: &Claim) {
+pub(crate) async fn assert_refused(backend: &RedisBackend, claim: &Claim) {
     let attempt = backend.try_acquire(claim).await.unwrap();
     assert!(matches!(attempt, Attempt::Contended(_)), "{claim:?}: {attempt:?}");
 }

@@ -37,7 +37,7 @@ impl Waiter {
     /// Returns `None` if the lock was granted. Otherwise starts a watch.
     pub(crate) async fn request(&mut self) -> Option<Contention> {
         let attempt = self.claim.try_acquire_on(&self.backend).await.unwrap();
-        self.watch.take().inspect(JoinHandle::abort);
+        self.stop_watch();
         let Attempt::Contended(contention) = attempt else {
             self.claim.place = None;
             return None;
@@ -49,18 +49,24 @@ impl Waiter {
         Some(contention)
     }
 
-    pub(crate) async fn is_notified(&mut self) {
+    pub(crate) async fn wait_for_notification(&mut self) {
         soon(self.watch.take().unwrap()).await.unwrap();
     }
 
     /// Retries only when it is notified or after the delay that the server has returned, if that is at most a turn.
     pub(crate) async fn acquires_without_polling(&mut self) {
-        self.is_notified().await;
+        self.wait_for_notification().await;
         while let Some(contention) = self.request().await {
             match contention.retry_after.filter(|delay| *delay <= TURN) {
                 Some(delay) => sleep(delay).await,
-                None => self.is_notified().await,
+                None => self.wait_for_notification().await,
             }
+        }
+    }
+
+    fn stop_watch(&mut self) {
+        if let Some(watch) = self.watch.take() {
+            watch.abort();
         }
     }
 
@@ -71,7 +77,7 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        self.watch.take().inspect(JoinHandle::abort);
+        self.stop_watch();
     }
 }
 
