@@ -16,7 +16,7 @@ const SUBJECT: Subject<RedlockBackend> = Subject { kind: Kind::Redlock, open, la
 const LONGEST_LEASE: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
-    let mut suites = vec![SUBJECT.suite("three servers", || start(false, Fault::None))];
+    let mut suites = vec![SUBJECT.suite("three servers", || start(Size::Three, Fault::None))];
     if Extra::enabled() {
         let five = [
             ("five servers", Fault::None),
@@ -25,7 +25,8 @@ fn main() -> ExitCode {
         ];
         // The suites share one pool of threads.
         suites.extend(five.map(|(name, fault)| {
-            let suite = SUBJECT.suite(&Extra::TOPOLOGIES.tag(name), move || start(true, fault)).with_parallelism(5);
+            let suite =
+                SUBJECT.suite(&Extra::TOPOLOGIES.tag(name), move || start(Size::Five, fault)).with_parallelism(5);
             if fault == Fault::None { suite } else { suite.with_degraded_service() }
         }));
     }
@@ -35,6 +36,13 @@ fn main() -> ExitCode {
 fn open(url: &str) -> Result<RedlockBackend> {
     let servers = RedisConfig::at_hosts(&mut url.parse::<LockUrl>()?.settings(), false)?;
     Ok(RedlockBackend::over(servers.into_iter().map(Redis::new), LONGEST_LEASE))
+}
+
+/// The number of servers.
+#[derive(PartialEq, Eq)]
+enum Size {
+    Three,
+    Five,
 }
 
 /// A fault that some of the servers have during the whole suite.
@@ -47,7 +55,8 @@ enum Fault {
 }
 
 /// Starts dedicated servers, and injects `fault` into the first ones.
-async fn start(is_large: bool, fault: Fault) -> Result<Service, ServerError> {
+async fn start(size: Size, fault: Fault) -> Result<Service, ServerError> {
+    let is_large = size == Size::Five;
     let deployment = Deployment::start_with(Kind::Redlock, Options { is_large, ..Options::default() }).await?;
     let faulty = match fault {
         Fault::None => 0,
@@ -61,7 +70,8 @@ async fn start(is_large: bool, fault: Fault) -> Result<Service, ServerError> {
     let healthy = deployment.addresses().split_off(faulty);
     // One client's grant can remain on this many servers without blocking another client.
     let spare = healthy.len() - (deployment.servers().len() / 2 + 1);
-    let (evicted, inspected) = (healthy.clone(), healthy);
+    let evicted = healthy.clone();
+    let inspected = healthy;
     Ok(SUBJECT
         .service(&deployment, "")
         .with_evict(move |name| {
@@ -77,7 +87,11 @@ async fn start(is_large: bool, fault: Fault) -> Result<Service, ServerError> {
             async move {
                 let mut ttls = Vec::new();
                 for server in servers {
-                    ttls.extend(u64::try_from(query::<i64>(server, redis::cmd("PTTL").arg(key(&name))).await));
+                    let ttl: i64 = query(server, redis::cmd("PTTL").arg(key(&name))).await;
+                    // The TTL of a missing key is negative.
+                    if let Ok(ttl) = u64::try_from(ttl) {
+                        ttls.push(ttl);
+                    }
                 }
                 ttls.sort_unstable();
                 let blocked_for = ttls.len().checked_sub(spare + 1).map(|last| ttls[last]);

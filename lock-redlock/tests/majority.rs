@@ -95,7 +95,8 @@ async fn an_unresponsive_minority_adds_no_latency() {
 async fn a_server_that_missed_an_extension_does_not_shorten_the_remaining_time() {
     for mode in [Mode::Exclusive, Mode::Shared] {
         let servers = servers::<3>().await;
-        let (holder, observer) = (client(&servers), client(&servers));
+        let holder = client(&servers);
+        let observer = client(&servers);
         let mut claim = claim();
         claim.mode = mode;
         let attempt = match mode {
@@ -134,7 +135,8 @@ async fn an_unresponsive_majority_is_an_outage_and_not_contention() {
 #[tokio::test(start_paused = true)]
 async fn only_one_call_waits_for_an_unresponsive_server_with_the_deciding_vote() {
     let servers = servers::<3>().await;
-    let (one, all) = (client(&[servers[0].clone()]), client(&servers));
+    let one = client(&[servers[0].clone()]);
+    let all = client(&servers);
     expect_grant(&one, &claim()).await;
     servers[1].delay(NEVER);
     let start = Instant::now();
@@ -226,7 +228,8 @@ async fn a_release_is_retried_until_an_unresponsive_server_recovers() {
 async fn another_client_can_release_a_claim_without_its_token() {
     let servers = servers::<3>().await;
     let mut held = acquire(&client(&servers)).await;
-    (held.token, held.unsure) = (None, true);
+    held.token = None;
+    held.unsure = true;
     assert_eq!(client(&servers).release(&held).await.unwrap(), Release::Released);
     acquire(&client(&servers)).await;
 }
@@ -290,7 +293,10 @@ async fn one_of_many_concurrent_claims_acquires_the_lock_quickly() {
         let start = Instant::now();
         let mut granted = 0;
         for client in clients.collect::<Vec<_>>() {
-            granted += usize::from(client.await.unwrap());
+            let is_granted = client.await.unwrap();
+            if is_granted {
+                granted += 1;
+            }
         }
         assert_eq!(granted, 1);
         assert!(start.elapsed() < Duration::from_secs(1), "{:?}", start.elapsed());
@@ -339,7 +345,9 @@ async fn a_delayed_withdrawal_does_not_delete_the_next_grant() {
         client.try_acquire(&claim).await.unwrap_err();
         sleep(TICK).await;
         servers.iter().for_each(|server| server.delay(Duration::ZERO));
-        claim.above.take_if(|_| is_lower);
+        if is_lower {
+            claim.above = None;
+        }
         expect_grant(&client, &claim).await;
         Arc::new(servers[0].clone()).ask(Request::new(&claim, Action::Acquire(proposal))).await.unwrap();
         sleep(TTL / 2).await;

@@ -19,7 +19,10 @@ fn main() -> ExitCode {
 
 fn three_servers() -> Service {
     let servers = ["one", "two", "three"].map(MemoryServer::new);
-    let [opened, evicted, inspected, restarted] = [(); 4].map(|()| servers.clone());
+    let opened = servers.clone();
+    let evicted = servers.clone();
+    let inspected = servers.clone();
+    let restarted = servers.clone();
     Service::new(move || RedlockBackend::over(opened.clone(), RedlockConfig::LONGEST_LEASE))
         .with_evict(move |name| {
             evicted.iter().for_each(|server| server.evict(&name));

@@ -59,7 +59,8 @@ impl MemoryServer {
     /// Restarts the server without its data.
     pub(crate) fn restart(&self) {
         let mut state = self.state();
-        (state.started, state.locks) = (self.clock.now(), BTreeMap::new());
+        state.started = self.clock.now();
+        state.locks.clear();
         self.changes.send_replace(());
     }
 
@@ -112,7 +113,8 @@ impl State {
     fn lock(&mut self, name: &LockName, now: BootTime) -> &mut Lock {
         let new = || Lock { shared: SharedRecord::default(), updated: now, about: BTreeMap::new(), watermark: 0 };
         let lock = self.locks.entry(name.clone()).or_insert_with(new);
-        lock.shared.pass(now.since(std::mem::replace(&mut lock.updated, now)));
+        lock.shared.pass(now.since(lock.updated));
+        lock.updated = now;
         lock
     }
 }
@@ -131,9 +133,12 @@ impl Lock {
 
     /// Returns the grant or the intent that blocks a claim.
     fn conflict(&self, mode: Mode) -> Option<StoredGrant> {
-        let intent = self.shared.intent.filter(|_| mode == Mode::Shared);
-        let stored = self.stored().filter(|_| mode == Mode::Exclusive || !self.shared.is_shared());
-        stored.or(intent.map(|(_, left)| StoredGrant::new("a waiting writer", Some(left))))
+        let is_held_by_writer = self.shared.record.state.held.is_some() && !self.shared.is_shared();
+        if mode == Mode::Exclusive || is_held_by_writer {
+            return self.stored();
+        }
+        let (_writer, left) = self.shared.intent?;
+        Some(StoredGrant::new("a waiting writer", Some(left)))
     }
 }
 
@@ -142,9 +147,11 @@ impl MemoryServer {
         self.receive().await?;
         let wall = Clock::wall().duration_since(SystemTime::UNIX_EPOCH).expect("the clock is after 1970").as_micros();
         let wall = wall.try_into().expect("the time fits in 64 bits");
-        let (mut state, now) = (self.state(), self.clock.now());
+        let mut state = self.state();
+        let now = self.clock.now();
         state.request_count += 1;
-        let (age, is_outbidding) = (now.since(state.started), state.is_outbidding);
+        let age = now.since(state.started);
+        let is_outbidding = state.is_outbidding;
         let lock = state.lock(&request.name, now);
         if let Action::Acquire(grant) = request.action
             && is_outbidding
@@ -198,14 +205,18 @@ impl Instance for MemoryServer {
         self.receive().await?;
         let mut state = self.state();
         let lock = &*state.lock(&name, self.clock.now());
-        let readers = lock.shared.readers.iter().filter(|_| lock.shared.is_shared());
+        if !lock.shared.is_shared() {
+            return Ok(Vec::new());
+        }
+        let readers = lock.shared.readers.iter();
         let stored = readers.map(|(&owner, &(token, left))| lock.describe(Grant { owner, token }, left));
         Ok(stored.map(|stored| stored.holder(name.clone()).with_mode(Mode::Shared)).collect())
     }
 
     async fn set_intent(self: Arc<Self>, claim: Arc<Claim>, is_waiting: bool) -> Result<Vote> {
         self.receive().await?;
-        let (mut state, now) = (self.state(), self.clock.now());
+        let mut state = self.state();
+        let now = self.clock.now();
         let lifetime = is_waiting.then(|| claim.ttl.min(Duration::from_secs(6)));
         state.lock(&claim.name, now).shared.set_intent(claim.owner, lifetime);
         self.changes.send_replace(());

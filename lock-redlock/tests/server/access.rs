@@ -127,7 +127,8 @@ pub(crate) async fn a_client_with_a_wrong_clock_acquires_and_does_not_block_othe
         last
     })
     .await;
-    let (normal, mut claim) = (client(addresses), claim());
+    let normal = client(addresses);
+    let mut claim = claim();
     until(async || {
         claim.token = try_acquire(&normal, &claim).await;
         claim.token.is_some()

@@ -55,8 +55,9 @@ pub(crate) async fn a_server_with_a_wrong_clock_is_reported_and_outvoted() {
     for (offset, expected) in [(8, "s ahead of"), (30, "s ahead of"), (-3600, "s behind")] {
         clocks.set_offset(0, offset).unwrap();
         // The server computes its uptime from a cached time.
-        soon(until(async || query::<String>(&servers[0], "INFO server").await.contains("seconds:-") == (offset < 0)))
-            .await;
+        let is_set_back = offset < 0;
+        let has_negative_uptime = async || query::<String>(&servers[0], "INFO server").await.contains("seconds:-");
+        soon(until(async || has_negative_uptime().await == is_set_back)).await;
         let backend = client(addresses);
         let mut findings = backend.preflight(USUAL_TTL).await;
         assert_eq!(findings.iter().any(|finding| finding.check == "uptime"), offset < 0, "{findings:?}");

@@ -12,7 +12,8 @@ use crate::support::{LONGEST_LEASE, acquire, claim, client, query, start, try_ac
 pub(crate) async fn a_restarted_server_has_no_vote_until_its_lost_grants_have_expired() {
     let servers = start::<3>().await;
     let addresses = servers.each_ref().map(lock_lab::Server::address);
-    let (one, other) = (client(addresses), client(addresses));
+    let one = client(addresses);
+    let other = client(addresses);
     wait_for_voting_uptime().await;
     for (shared, stopped) in [(0, 2), (1, 0)] {
         servers[stopped].stop().unwrap();
@@ -36,7 +37,8 @@ pub(crate) async fn a_flushed_server_admits_a_second_holder_with_a_higher_token(
     servers[3].kill().unwrap();
     wait_for_voting_uptime().await;
     // The first holder does not reach the third server.
-    let (mut first, second) = (claim(), claim());
+    let mut first = claim();
+    let second = claim();
     first.ttl = Duration::from_secs(60);
     first.token = try_acquire(&client([one, two, dead]), &first).await;
     // The tokens of new servers start ahead of the clock, by an amount that each client knows only to a second.

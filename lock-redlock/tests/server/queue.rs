@@ -73,7 +73,8 @@ pub(crate) async fn waiters_are_served_in_order_and_the_releasing_client_comes_l
 pub(crate) async fn a_waiter_acquires_if_the_queues_server_is_stale_or_unresponsive() {
     let servers = start::<3>().await;
     let queue_server = servers.iter().min_by_key(|server| server.address().to_string()).unwrap();
-    let [first, second] = [0, 1].map(|_| client(servers.iter().map(Server::address)));
+    let first = client(servers.iter().map(Server::address));
+    let second = client(servers.iter().map(Server::address));
     wait_for_voting_uptime().await;
     for is_stale in [true, false] {
         let mut held = claim();
@@ -81,29 +82,37 @@ pub(crate) async fn a_waiter_acquires_if_the_queues_server_is_stale_or_unrespons
         let mut waiting = queueing();
         until(async || request(&second, &mut waiting).await || waiting.place.is_some()).await;
         first.release(&held).await.unwrap();
-        match is_stale {
-            true => query(queue_server, "SET lock:a stale PX 600000").await,
-            false => queue_server.stop().unwrap(),
+        if is_stale {
+            let () = query(queue_server, "SET lock:a stale PX 600000").await;
+        } else {
+            queue_server.stop().unwrap();
         }
         assert!(request(&second, &mut waiting).await, "{is_stale}");
         second.release(&waiting).await.unwrap();
     }
 }
 
+/// A claim with its own client.
+struct Contender {
+    client: RedlockBackend,
+    claim: Claim,
+}
+
 /// Returns the servers, beginning with that of the queue, and three waiters behind a holder that has come through it.
-async fn start_queue() -> ([Server; 3], [(RedlockBackend, Claim); 4]) {
+async fn start_queue() -> ([Server; 3], [Contender; 4]) {
     let mut servers = start::<3>().await;
     servers.sort_by_key(|server| server.address().to_string());
-    let mut parties = [(); 4].map(|()| (client(servers.iter().map(Server::address)), queueing()));
+    let mut contenders =
+        [(); 4].map(|()| Contender { client: client(servers.iter().map(Server::address)), claim: queueing() });
     let first = client(servers.iter().map(Server::address));
     let held = acquire(&first).await;
-    for (client, claim) in &mut parties {
+    for Contender { client, claim } in &mut contenders {
         until(async || request(client, claim).await || claim.place.is_some()).await;
     }
     first.release(&held).await.unwrap();
-    let (client, claim) = &mut parties[0];
+    let Contender { client, claim } = &mut contenders[0];
     until(async || request(client, claim).await).await;
-    (servers, parties)
+    (servers, contenders)
 }
 
 pub(crate) async fn only_the_waiters_in_front_propose_while_the_lock_is_held() {
@@ -111,21 +120,21 @@ pub(crate) async fn only_the_waiters_in_front_propose_while_the_lock_is_held() {
     // The requests of earlier calls may still be in flight.
     sleep(Duration::from_millis(500)).await;
     let before = script_calls(&servers[1]).await;
-    assert!(!request(&last.0, &mut last.1).await);
+    assert!(!request(&last.client, &mut last.claim).await);
     assert_eq!(script_calls(&servers[1]).await, before);
-    assert!(!request(&next.0, &mut next.1).await);
+    assert!(!request(&next.client, &mut next.claim).await);
     until(async || script_calls(&servers[1]).await > before).await;
 }
 
 pub(crate) async fn a_waiter_whose_turn_was_announced_sends_only_its_proposal() {
     let (servers, [holder, mut next, ..]) = start_queue().await;
-    assert!(!request(&next.0, &mut next.1).await);
-    holder.0.release(&holder.1).await.unwrap();
-    soon(next.0.watch(&next.1, Watching::Turn)).await;
+    assert!(!request(&next.client, &mut next.claim).await);
+    holder.client.release(&holder.claim).await.unwrap();
+    soon(next.client.watch(&next.claim, Watching::Turn)).await;
     sleep(Duration::from_millis(500)).await;
     let before = script_calls(&servers[0]).await;
     let before_other = script_calls(&servers[1]).await;
-    assert!(request(&next.0, &mut next.1).await);
+    assert!(request(&next.client, &mut next.claim).await);
     // New servers vote only unanimously, so all have responded. The queue's server has run no further script.
     let proposals = script_calls(&servers[1]).await - before_other;
     assert_eq!(script_calls(&servers[0]).await - before, proposals);
@@ -133,12 +142,12 @@ pub(crate) async fn a_waiter_whose_turn_was_announced_sends_only_its_proposal() 
 
 pub(crate) async fn a_waiter_whose_proposal_overtakes_the_release_keeps_its_place() {
     let (servers, [holder, mut next, ..]) = start_queue().await;
-    assert!(!request(&next.0, &mut next.1).await);
-    holder.0.release(&holder.1).await.unwrap();
-    soon(next.0.watch(&next.1, Watching::Turn)).await;
+    assert!(!request(&next.client, &mut next.claim).await);
+    holder.client.release(&holder.claim).await.unwrap();
+    soon(next.client.watch(&next.claim, Watching::Turn)).await;
     for server in &servers[1..] {
         until(async || query::<bool>(server, "SET lock:a unreleased NX PX 60000").await).await;
     }
-    assert!(!request(&next.0, &mut next.1).await);
-    assert!(next.1.place.is_some());
+    assert!(!request(&next.client, &mut next.claim).await);
+    assert!(next.claim.place.is_some());
 }

@@ -17,7 +17,8 @@ pub(crate) async fn the_scripts_match_the_rules() {
     let owners = [(); 3].map(|()| OwnerId::random());
     // In the past, so that a fence that was raised to the current time is above all nearby tokens.
     let recently = || now() - 1_000_000;
-    let (mut record, mut start) = (LockRecord::default(), recently());
+    let mut record = LockRecord::default();
+    let mut start = recently();
     let seed = fastrand::u64(..);
     let mut random = fastrand::Rng::with_seed(seed);
     // A token may be 10 s off. This stays far from that bound, however slow the machine is.
@@ -51,7 +52,8 @@ pub(crate) async fn the_scripts_match_the_rules() {
             continue;
         }
         let before = record;
-        let (expected, answer) = (record.decide(action, now()), send_action(&redis, &claim, action).await);
+        let expected = record.decide(action, now());
+        let answer = send_action(&redis, &claim, action).await;
         let close = |one: u64, other: u64| one.abs_diff(other) < far / 60;
         let agrees = match (&expected, &answer) {
             (Decision::Yes, Answer::Yes(_)) => true,
@@ -66,19 +68,21 @@ pub(crate) async fn the_scripts_match_the_rules() {
             _ => false,
         };
         assert!(agrees, "step {step} of seed {seed}: {before:?} and {action:?}: expected {expected:?}, got {answer:?}");
-        seen[match expected {
+        let kind = match expected {
             Decision::Yes => 0,
             Decision::No => 1,
             Decision::Below(_) => 2,
             Decision::OffTime(_) => 3,
-        }] += 1;
+        };
+        seen[kind] += 1;
     }
     assert!(seen.iter().all(|times| *times > 20), "seed {seed}: {seen:?}");
 }
 
 pub(crate) async fn a_delayed_withdrawal_does_not_delete_the_claims_next_grant() {
     let [server] = start().await;
-    let (redis, claim) = (Arc::new(Redis::new(config(server.address()))), claim());
+    let redis = Arc::new(Redis::new(config(server.address())));
+    let claim = claim();
     let first = Grant { owner: claim.owner, token: now() };
     let next = Grant { token: first.token + 1, ..first };
     for grant in [first, next] {
@@ -90,7 +94,8 @@ pub(crate) async fn a_delayed_withdrawal_does_not_delete_the_claims_next_grant()
 
 pub(crate) async fn a_delayed_request_does_not_recreate_a_released_grant() {
     let [server] = start().await;
-    let (redis, claim) = (Arc::new(Redis::new(config(server.address()))), claim());
+    let redis = Arc::new(Redis::new(config(server.address())));
+    let claim = claim();
     let ends: [fn(Grant) -> Action; 3] =
         [Action::End, |grant| Action::TakeAway(Some(grant.token)), |_| Action::TakeAway(None)];
     for end in ends {

@@ -61,7 +61,8 @@ pub(crate) async fn the_scripts_match_the_rules_for_readers() {
         let readers = [(); 3].map(|()| OwnerId::random());
         let start = now();
         for step in 0..24 {
-            let [token, stamp] = [(); 2].map(|()| start + step + random.u64(0..8));
+            let token = start + step + random.u64(0..8);
+            let stamp = start + step + random.u64(0..8);
             let is_reader = random.u8(0..4) > 0;
             let new = Grant { owner: if is_reader { readers[random.usize(0..3)] } else { writer.owner }, token };
             let held = record.reader(new.owner).map_or(new, |(token, _)| Grant { token, ..new });
@@ -82,18 +83,23 @@ pub(crate) async fn the_scripts_match_the_rules_for_readers() {
                 }
             };
             let before = record.clone();
-            let (expected, answer) = match is_reader {
-                true => {
-                    (record.decide_for_reader(action, stamp, LONG, now()), send_shared(&redis, action, stamp).await)
-                }
-                false => (record.decide_for_writer(action, LONG, now()), send_action(&redis, &writer, action).await),
+            let expected = if is_reader {
+                record.decide_for_reader(action, stamp, LONG, now())
+            } else {
+                record.decide_for_writer(action, LONG, now())
             };
-            seen[match (expected, &answer) {
+            let answer = if is_reader {
+                send_shared(&redis, action, stamp).await
+            } else {
+                send_action(&redis, &writer, action).await
+            };
+            let kind = match (expected, &answer) {
                 (Decision::Yes, Answer::Yes(_)) => 0,
                 (Decision::No, Answer::No(_)) => 1,
                 (Decision::Below(one), Answer::Below(other)) if one == *other => 2,
                 _ => panic!("seed {seed}: {before:?}, {action:?}, {stamp}: expected {expected:?}, got {answer:?}"),
-            }] += 1;
+            };
+            seen[kind] += 1;
         }
     }
     assert!(seen.iter().all(|times| *times > 50), "seed {seed}: {seen:?}");

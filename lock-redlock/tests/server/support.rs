@@ -66,7 +66,9 @@ pub(crate) async fn raw_connection(server: &Server) -> MultiplexedConnection {
 /// Sends a command with a plain Redis client.
 pub(crate) async fn query<T: FromRedisValue>(server: &Server, command: &str) -> T {
     let mut words = Cmd::new();
-    command.split(' ').for_each(|word| _ = words.arg(word));
+    for word in command.split(' ') {
+        words.arg(word);
+    }
     words.query_async(&mut raw_connection(server).await).await.unwrap()
 }
 
