@@ -32,6 +32,9 @@ mod cluster;
 mod config;
 mod connection;
 mod error;
+#[cfg(feature = "_fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod inspect;
 mod keys;
 mod lease;
