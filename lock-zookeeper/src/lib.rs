@@ -31,6 +31,9 @@ mod backend;
 mod config;
 mod connection;
 mod error;
+#[cfg(feature = "_fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod inspect;
 mod preflight;
 mod protocol;
