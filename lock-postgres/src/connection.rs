@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{AsyncMessage, Client, Notification, Row};
 
-use crate::abandoned;
+use crate::abandoned_statements;
 use crate::error::classify;
 use crate::statement::Statement;
 use crate::transport::Transport;
@@ -89,7 +89,7 @@ impl Connection {
     /// Executes a statement. The caller has to drop the connection if there is no response within `limit`.
     pub(crate) async fn execute(&mut self, statement: &Statement, limit: Duration) -> Result<Vec<Row>> {
         let started = Instant::now();
-        let sql = abandoned::tag(&statement.sql, limit);
+        let sql = abandoned_statements::tag(&statement.sql, limit);
         let result = if statement.is_script {
             self.client.batch_execute(&sql).await.map(|()| Vec::new())
         } else if statement.is_frequent && self.is_direct {

@@ -20,11 +20,11 @@ use crate::config::Endpoint;
 use crate::connection::{Connection, Notifications};
 use crate::environment::Environment;
 use crate::error::{classify_startup, column, has_code, is_connection_limit, not_primary};
-use crate::handshakes::Handshakes;
+use crate::pending_logins::Handshakes;
 use crate::statement::Statement;
 use crate::tls::{Handshake, TlsPolicy};
 use crate::transport::Transport;
-use crate::{PostgresConfig, abandoned, primary};
+use crate::{PostgresConfig, abandoned_statements, primary};
 
 /// The oldest supported major version.
 const MIN_VERSION: i32 = 13;
@@ -252,7 +252,7 @@ async fn check_server(connection: &mut Connection, addresses: Option<[SocketAddr
     connection.is_direct = own == Some([address(3)?, address(5)?]);
     if column(rows.first(), 2)? {
         // Locks also work for a role that lacks the permission.
-        let _ = connection.execute(&Statement::select(abandoned::CANCEL), limit).await;
+        let _ = connection.execute(&Statement::select(abandoned_statements::CANCEL), limit).await;
     }
     Ok(())
 }

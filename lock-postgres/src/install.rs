@@ -9,8 +9,8 @@ use tokio_postgres::Row;
 
 use crate::PostgresConfig;
 use crate::error::{column, is_undefined};
-use crate::layout::Layout;
 use crate::schema::{Part, Procedure, Schema};
+use crate::schema_layout::Layout;
 use crate::session::Session;
 use crate::statement::Statement;
 

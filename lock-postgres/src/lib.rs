@@ -27,7 +27,7 @@
 //!
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
 
-mod abandoned;
+mod abandoned_statements;
 mod backend;
 mod config;
 mod connection;
@@ -35,18 +35,17 @@ mod dial;
 mod dispatcher;
 mod environment;
 mod error;
-mod handshakes;
 mod inspect;
 mod install;
-mod layout;
 mod listener;
 mod operation;
+mod pending_logins;
 mod preflight;
 mod primary;
 mod protocol;
 mod schema;
+mod schema_layout;
 mod session;
-mod settings;
 mod statement;
 mod tls;
 mod transport;

@@ -1,8 +1,11 @@
+mod server_settings;
+
 use futures_util::future::join_all;
 use lock_core::{Backend, Claim, ErrorKind, Finding, Weakness};
 use lock_net::verification_warning;
 use tokio::time::timeout;
 
+use self::server_settings::Settings;
 use crate::PostgresConfig;
 use crate::dial::Dialer;
 use crate::dispatcher::Dispatcher;
@@ -11,7 +14,6 @@ use crate::install::Installer;
 use crate::listener::Listener;
 use crate::primary::TWO_PRIMARIES;
 use crate::schema::{Part, Procedure};
-use crate::settings::Settings;
 use crate::statement::Statement;
 
 /// The oldest snapshot that keeps the dead rows of at least 5,000 transactions: their number, and what holds it.
