@@ -71,7 +71,17 @@ impl PostgresConfig {
         }
     }
 
+    /// Authenticates as this role, with this password. Both replace what the URL or an earlier setter gave. By default,
+    /// the role has the name of the operating system's user, and there is no password.
+    ///
+    /// URL: `user:password@`, or `user@` with the option `password_file`.
+    #[must_use]
+    pub fn with_login(self, user: impl Into<String>, password: Password) -> Self {
+        self.with_user(user).with_password(password)
+    }
+
     /// Sets the role to authenticate as. The default is the name of the operating system's user.
+    /// [`with_login`](Self::with_login) also sets the password.
     ///
     /// URL: `user@`, or the option `user`.
     #[must_use]
@@ -80,7 +90,7 @@ impl PostgresConfig {
         self
     }
 
-    /// Sets the password. By default there is none.
+    /// Sets the password. By default there is none. [`with_login`](Self::with_login) also sets the role.
     ///
     /// URL: `user:password@`, or the option `password` or `password_file`.
     #[must_use]
@@ -91,6 +101,9 @@ impl PostgresConfig {
 
     /// Requires TLS with these settings. By default, as in libpq, the client uses TLS if the server offers it, and does
     /// not verify the certificate, unless `PGSSLMODE` demands more.
+    ///
+    /// This replaces all TLS options of the URL, including `channel_binding` and `sslnegotiation`. As in libpq, a Unix
+    /// socket never uses TLS.
     ///
     /// URL: `sslmode=verify-full`, with the options `sslrootcert`, `sslcert` and `sslkey`.
     #[must_use]
@@ -158,5 +171,34 @@ impl fmt::Display for Endpoint {
             Self::Tcp(address) => address.fmt(f),
             Self::Unix(path) => path.display().fmt(f),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::Security;
+
+    fn parse(url: &str) -> PostgresConfig {
+        PostgresConfig::from_url(&url.parse().unwrap()).unwrap()
+    }
+
+    #[test]
+    fn with_login_replaces_the_credentials_and_debug_hides_the_password() {
+        let password = Password::Given(Secret::new("s3cret"));
+        let config = parse("postgres://old:outdated@db").with_login("app", password);
+        assert_eq!(config.user.as_ref().map(Secret::expose), Some("app"));
+        assert!(matches!(&config.password, Some(Password::Given(password)) if password.expose() == "s3cret"));
+        assert!(!format!("{config:?}").contains("s3cret"));
+        // The URL has selected the database by its user. Other credentials must not move the locks.
+        assert_eq!(config.database.expose(), "old");
+    }
+
+    #[test]
+    fn with_tls_replaces_the_mode_of_the_url() {
+        let config = parse("postgres://db/shop?sslmode=disable").with_tls(Tls::new());
+        assert_eq!(config.tls.security(), Security::VerifiedName);
+        let config = config.with_tls(Tls::new().without_verification());
+        assert_eq!(config.tls.security(), Security::Encrypted);
     }
 }

@@ -2,11 +2,12 @@
 use std::fs;
 use std::process::Command;
 
-use lock_core::ErrorKind;
+use lock_core::{Claim, ErrorKind, Password, Secret, Tls};
 use lock_lab::{Server, pgbouncer, postgres, write_certificates};
+use lock_postgres::PostgresBackend;
 use tempfile::TempDir;
 
-use crate::support::{sql, start, try_lock, url};
+use crate::support::{config, sql, start, try_lock, url};
 
 /// Starts a server with `cert.pem` and `key.pem`, and with these rules for the user `app`, whose password is "word".
 async fn start_with_tls(directory: &TempDir, rules: &str) -> Server {
@@ -76,6 +77,24 @@ pub(crate) async fn each_sslmode_verifies_what_it_does_in_libpq() {
     if sql(&server, "SELECT current_setting('server_version_num')::int >= 170000").await == "t" {
         try_lock(&url("127.0.0.1", "require&sslnegotiation=direct")).await.unwrap();
     }
+}
+
+pub(crate) async fn the_setters_replace_the_tls_mode_and_the_credentials_of_the_url() {
+    let trusted = certificates();
+    let server = start_with_tls(&trusted, "hostssl all all all scram-sha-256").await;
+    let url = format!("postgres://other:outdated@{}/postgres?sslmode=disable", server.address());
+    let open = |authority: &TempDir, password: &str| {
+        let tls = Tls::new().with_ca(authority.path().join("ca.pem"));
+        PostgresBackend::new(config(&url).with_tls(tls).with_login("app", Password::Given(Secret::new(password))))
+    };
+    Claim::on_trial().try_out(&open(&trusted, "word")).await.unwrap();
+
+    let error = Claim::on_trial().try_out(&open(&trusted, "s3cret")).await.unwrap_err();
+    assert!(error.to_string().contains("password authentication failed"), "{error:?}");
+
+    let untrusted = certificates();
+    let error = Claim::on_trial().try_out(&open(&untrusted, "word")).await.unwrap_err();
+    assert!(error.to_string().contains("trusted authority"), "{error:?}");
 }
 
 pub(crate) async fn channel_binding_works_and_can_be_required() {

@@ -25,6 +25,7 @@ fn main() -> ExitCode {
         access::each_sslmode_verifies_what_it_does_in_libpq,
         access::channel_binding_works_and_can_be_required,
         access::optional_tls_falls_back_to_plain_text,
+        access::the_setters_replace_the_tls_mode_and_the_credentials_of_the_url,
         connections::a_client_has_two_connections_for_any_number_of_tasks,
         connections::a_listener_gives_its_connection_up_for_requests,
         connections::a_listener_leaves_the_last_connections_to_requests,
