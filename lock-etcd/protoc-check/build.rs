@@ -1,9 +1,9 @@
-//! Runs protoc as the build script of etcd-client will. That one fails only after most other crates have been built.
+//! Checks early that protoc works. The build script of etcd-client would fail only after most crates have been built.
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
-/// It imports the well-known types that etcd's protocol does. Debian packages them separately from protoc.
+/// A file that imports the same well-known types as etcd's protocol. Debian packages them separately from protoc.
 const PROBE: &str = r#"syntax = "proto3";
 import "google/protobuf/descriptor.proto";
 import "google/protobuf/struct.proto";
@@ -39,5 +39,8 @@ fn compile_probe(protoc: &Path) -> Result<(), String> {
     if output.status.success() {
         return Ok(());
     }
-    Err(String::from_utf8_lossy(&output.stderr).lines().next().map_or(output.status.to_string(), str::to_owned))
+    match String::from_utf8_lossy(&output.stderr).lines().next() {
+        Some(first_line) => Err(first_line.to_owned()),
+        None => Err(output.status.to_string()),
+    }
 }

@@ -61,21 +61,24 @@ pub(crate) fn classify(error: ClientError) -> Error {
         // The server did not respond, has no leader, or is overloaded.
         _ => (ErrorKind::Unavailable, ""),
     };
-    let had_no_effect = WITHOUT_EFFECT.iter().any(|it| message.contains(it));
+    let had_no_effect = WITHOUT_EFFECT.iter().any(|text| message.contains(text));
     let error = Error::new(kind, format!("{message}{remedy}")).with_source(status);
     if had_no_effect { error.without_effect() } else { error }
 }
 
 /// Converts the error of a request that carried `password`, which a proxy may have echoed.
 pub(crate) fn classify_authentication(error: ClientError, password: &Secret) -> Error {
-    // A mask within this well-known message would reveal a password such as "password".
+    // This well-known message is not scrubbed: masking one of its words would reveal that the word is the password.
     let is_standard = message(&error) == "etcdserver: authentication failed, invalid user ID or password";
     if is_standard { classify(error) } else { scrub(classify(error), password.expose()) }
 }
 
 /// Returns the server's message, without advice.
 pub(crate) fn message(error: &ClientError) -> String {
-    status(error).map_or_else(|| error.to_string(), |status| status.message().to_owned())
+    match status(error) {
+        Some(status) => status.message().to_owned(),
+        None => error.to_string(),
+    }
 }
 
 /// Returns `None` if the request failed because its lease has expired or was revoked.
@@ -91,7 +94,7 @@ pub(crate) fn is_transport_error(error: &(dyn std::error::Error + 'static)) -> b
     error.is::<tonic::transport::Error>() || error.source().is_some_and(is_transport_error)
 }
 
-/// Returns whether no gRPC server responded, or one that has no leader.
+/// Returns whether no gRPC server responded, or the member has no leader.
 pub(crate) fn is_out_of_service(error: &ClientError) -> bool {
     status(error).is_some_and(|status| is_transport_error(status) || status.message().contains("no leader"))
 }
@@ -130,5 +133,10 @@ fn status(error: &ClientError) -> Option<&Status> {
 }
 
 fn code(status: &Status) -> Code {
-    CODES.iter().find(|(message, _)| status.message().contains(message)).map_or(status.code(), |(_, code)| *code)
+    for (message, code) in CODES {
+        if status.message().contains(message) {
+            return *code;
+        }
+    }
+    status.code()
 }

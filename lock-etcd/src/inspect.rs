@@ -30,12 +30,14 @@ pub(crate) async fn holders(store: &Store, name: &LockName) -> Result<Vec<Holder
 }
 
 pub(crate) async fn queued_claims(store: &Store, name: &LockName) -> Result<Vec<Holder>> {
-    Ok(queue::read(store, name).await?.0.iter().map(|entry| describe(name.clone(), entry)).collect())
+    let entries = queue::read(store, name).await?.entries;
+    Ok(entries.iter().map(|entry| describe(name.clone(), entry)).collect())
 }
 
 pub(crate) async fn holder(cluster: &Cluster, name: LockName, entry: Entry) -> Result<Holder> {
     let mut holder = describe(name, &entry).with_token(entry.token()?);
-    holder.remaining = Some(time_to_live(cluster, entry.lease).await?.map_or(Duration::ZERO, |(_, time)| time));
+    let lease = time_to_live(cluster, entry.lease).await?;
+    holder.remaining = Some(lease.map_or(Duration::ZERO, |lease| lease.remaining));
     Ok(holder)
 }
 
@@ -50,10 +52,13 @@ fn describe(name: LockName, entry: &Entry) -> Holder {
 /// Deletes all grants, or only the one with this token. Their leases stay, since an owner may use them for other keys.
 pub(crate) async fn force_release(store: &Store, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
     let mut holders = queue::holders(store, name).await?;
-    holders.retain(|holder| only.is_none_or(|only| only.as_i64() == holder.revision));
+    if let Some(token) = only {
+        holders.retain(|holder| holder.revision == token.as_i64());
+    }
     let mut release = Release::NotHeld;
     for batch in holders.chunks(CONCURRENT_DELETES) {
-        if try_join_all(batch.iter().map(|holder| delete(store, name, holder))).await?.contains(&true) {
+        let existed = try_join_all(batch.iter().map(|holder| delete(store, name, holder))).await?;
+        if existed.contains(&true) {
             release = Release::Released;
         }
         report_progress();

@@ -5,6 +5,12 @@ use lock_core::{Claim, FencingToken, LockName, Mode, OwnerId, Result};
 /// The start of a reader's value. The mode must not be in the key, since other clients would ignore such keys.
 const SHARED: &str = "shared ";
 
+/// The lease ID of a key that has no lease.
+const NO_LEASE: i64 = 0;
+
+/// The number of hexadecimal digits in an owner ID.
+const OWNER_ID_DIGITS: usize = 32;
+
 /// Builds and parses the keys under the configured prefix.
 ///
 /// The queue of a lock consists of all keys that begin with `<prefix><name>/`, as with other clients. A slash in a name
@@ -36,7 +42,8 @@ impl Entry {
 
 /// Returns the value of a claim's key.
 pub(crate) fn value(claim: &Claim) -> String {
-    format!("{}{}", if claim.mode == Mode::Shared { SHARED } else { "" }, claim.about)
+    let mode_prefix = if claim.mode == Mode::Shared { SHARED } else { "" };
+    format!("{mode_prefix}{}", claim.about)
 }
 
 impl Keys {
@@ -83,25 +90,31 @@ impl Keys {
     pub(crate) fn entry(&self, kv: &KeyValue) -> Option<(LockName, Entry)> {
         let (name, owner) = self.parse(kv.key_str().ok()?, kv.lease())?;
         let value = String::from_utf8_lossy(kv.value());
-        // The candidate of another client's election can have any value.
-        let (mode, about) = match value.strip_prefix(SHARED).filter(|_| is_owner_id(owner)) {
-            Some(about) => (Mode::Shared, about.to_owned()),
-            None => (Mode::Exclusive, value.into_owned()),
+        // Only our own keys can be readers: the candidate of another client's election can have any value.
+        let (mode, about) = match value.strip_prefix(SHARED) {
+            Some(about) if is_owner_id(owner) => (Mode::Shared, about.to_owned()),
+            _ => (Mode::Exclusive, value.into_owned()),
         };
         Some((name, Entry { owner: owner.to_owned(), revision: kv.create_revision(), lease: kv.lease(), about, mode }))
     }
 
     /// Returns the lock and the owner of a key that is attached to `lease`.
     pub(crate) fn parse<'a>(&self, key: &'a str, lease: i64) -> Option<(LockName, &'a str)> {
-        let (name, owner) = key.strip_prefix(&self.prefix)?.rsplit_once('/')?;
-        // Other clients name a key after its lease. A key without a lease is data, since it would never expire.
-        if lease == 0 || !(is_owner_id(owner) || owner == format!("{lease:x}")) {
+        let (stored_name, owner) = key.strip_prefix(&self.prefix)?.rsplit_once('/')?;
+        // A key without a lease is data, since it would never expire.
+        if lease == NO_LEASE {
             return None;
         }
-        Some((LockName::new(name.replace('\t', "/")).ok().filter(|_| !name.contains('/'))?, owner))
+        // Other clients name a key after its lease.
+        let is_claim = is_owner_id(owner) || owner == format!("{lease:x}");
+        if !is_claim || stored_name.contains('/') {
+            return None;
+        }
+        let name = LockName::new(stored_name.replace('\t', "/")).ok()?;
+        Some((name, owner))
     }
 }
 
 fn is_owner_id(text: &str) -> bool {
-    text.len() == 32 && text.bytes().all(|c| matches!(c, b'0'..=b'9' | b'a'..=b'f'))
+    text.len() == OWNER_ID_DIGITS && text.bytes().all(|c| matches!(c, b'0'..=b'9' | b'a'..=b'f'))
 }

@@ -33,15 +33,19 @@ type KeyRange = Range<Vec<u8>>;
 pub(crate) async fn list(store: &Store, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
     let mut ranges = vec![with_prefix(&store.keys, prefix)];
     if let Some(after) = after {
-        [_, ranges] = split(&store.keys, ranges, after);
+        ranges = split(&store.keys, ranges, after).after;
     }
     let found = first_locks(store, ranges).await?;
     let count = found.len();
+
+    // The page ends at the deadline, but always includes the first lock, so that a listing makes progress.
     let deadline = Instant::now() + PAGE_TIME;
     let in_time = found.into_iter().enumerate().take_while(|(index, _)| *index == 0 || Instant::now() < deadline);
     let holders = stream::iter(in_time).map(|(_, (name, entry))| holder(&store.cluster, name, entry));
     let mut page = Page::<Holder>::last(holders.buffered(CONCURRENT_READS).try_collect().await?);
-    if count == PAGE_NAMES || page.items.len() < count {
+
+    let may_have_more = count == PAGE_NAMES || page.items.len() < count;
+    if may_have_more {
         page.next = page.items.last().map(|holder| holder.name.clone());
     }
     Ok(page)
@@ -52,57 +56,87 @@ async fn first_locks(store: &Store, mut unread: Vec<KeyRange>) -> Result<BTreeMa
     let mut found = BTreeMap::new();
     let mut limit = 2 * PAGE_NAMES as i64;
     while !unread.is_empty() {
-        for (mut locks, rest) in try_join_all(unread.drain(..).map(|range| read(store, range, limit))).await? {
-            found.append(&mut locks);
-            unread.extend(rest);
+        let chunks = try_join_all(unread.drain(..).map(|range| read(store, range, limit))).await?;
+        for mut chunk in chunks {
+            found.append(&mut chunk.locks);
+            unread.extend(chunk.unread);
         }
         if let Some(last) = found.keys().nth(PAGE_NAMES - 1).cloned() {
             found.retain(|name, _| *name <= last);
-            [unread, _] = split(&store.keys, unread, &last);
+            unread = split(&store.keys, unread, &last).up_to;
         }
-        // Long queues and other data then take few round trips.
+        // With a growing limit, even long queues and unrelated data take few round trips.
         limit *= 2;
     }
     Ok(found)
 }
 
-/// Reads up to `limit` keys. Returns the first entry of each queue that was read whole, and the range that is left.
-async fn read(store: &Store, range: KeyRange, limit: i64) -> Result<(BTreeMap<LockName, Entry>, Option<KeyRange>)> {
+/// The result of reading the start of a key range.
+struct Chunk {
+    /// The first entry of each queue that was read completely.
+    locks: BTreeMap<LockName, Entry>,
+    /// The rest of the range.
+    unread: Option<KeyRange>,
+}
+
+/// Reads up to `limit` keys.
+async fn read(store: &Store, range: KeyRange, limit: i64) -> Result<Chunk> {
     let response = store.get(&range.start, &GetOptions::new().with_range(&*range.end).with_limit(limit)).await?;
-    let mut first = BTreeMap::<LockName, Entry>::new();
+    let mut locks = BTreeMap::<LockName, Entry>::new();
     for (name, entry) in response.kvs().iter().filter_map(|kv| store.keys.entry(kv)) {
-        if first.get(&name).is_none_or(|earlier| entry.revision < earlier.revision) {
-            first.insert(name, entry);
+        if locks.get(&name).is_none_or(|earlier| entry.revision < earlier.revision) {
+            locks.insert(name, entry);
         }
     }
-    let Some(last) = response.kvs().last().filter(|_| response.more()) else { return Ok((first, None)) };
-    let mut start = last.key().to_vec();
-    // Parts of a queue that were read at different revisions could show a waiter as the holder.
-    if let Some(partial) = first.keys().find(|name| start.starts_with(store.keys.queue(name).as_bytes())).cloned() {
-        first.remove(&partial);
-        start = store.keys.queue(&partial).into_bytes();
+
+    let mut next_key = match response.kvs().last() {
+        Some(last) if response.more() => last.key().to_vec(),
+        _ => return Ok(Chunk { locks, unread: None }),
+    };
+    // If the read ended within a queue, the next one starts that queue again. Parts of a queue that were read at
+    // different revisions could show a waiter as the holder.
+    let partial = locks.keys().find(|name| next_key.starts_with(store.keys.queue(name).as_bytes())).cloned();
+    if let Some(partial) = partial {
+        locks.remove(&partial);
+        next_key = store.keys.queue(&partial).into_bytes();
     }
-    Ok((first, Some(start..range.end)))
+    Ok(Chunk { locks, unread: Some(next_key..range.end) })
 }
 
 /// Returns the range of the keys of all locks whose names begin with `prefix`.
 fn with_prefix(keys: &Keys, prefix: &str) -> KeyRange {
-    let start = keys.name_prefix(prefix).into_bytes();
-    // UTF-8 has no byte 0xff, and etcd rejects an empty key.
-    [&start[..], &[0]].concat()..[&start[..], &[0xff]].concat()
+    let stem = keys.name_prefix(prefix);
+    // etcd rejects an empty key, and UTF-8 has no byte 0xff.
+    append(&stem, 0)..append(&stem, 0xff)
 }
 
-/// Splits `ranges` into those of the names up to and including `name`, and those of the names after it.
-fn split(keys: &Keys, ranges: Vec<KeyRange>, name: &LockName) -> [Vec<KeyRange>; 2] {
+fn append(stem: &str, byte: u8) -> Vec<u8> {
+    [stem.as_bytes(), &[byte]].concat()
+}
+
+/// The key ranges on the two sides of a name.
+#[derive(Default)]
+struct Sides {
+    /// The keys of the name itself and of all earlier names.
+    up_to: Vec<KeyRange>,
+    after: Vec<KeyRange>,
+}
+
+/// Splits `ranges` at `name`.
+fn split(keys: &Keys, ranges: Vec<KeyRange>, name: &LockName) -> Sides {
     let boundaries = boundaries(keys, name.as_str());
-    let mut sides = [Vec::new(), Vec::new()];
+    let mut sides = Sides::default();
     for Range { mut start, end } in ranges {
-        for (index, boundary) in boundaries.iter().chain([&end]).enumerate() {
-            let boundary = boundary.min(&end);
-            if start < *boundary {
-                sides[index % 2].push(start..boundary.clone());
-                start = boundary.clone();
+        // The side changes at each boundary.
+        let mut is_after = false;
+        for boundary in boundaries.iter().chain([&end]) {
+            let part_end = boundary.min(&end);
+            if start < *part_end {
+                let side = if is_after { &mut sides.after } else { &mut sides.up_to };
+                side.push(start..part_end.clone());
+                start = part_end.clone();
             }
+            is_after = !is_after;
         }
     }
     sides
@@ -110,20 +144,28 @@ fn split(keys: &Keys, ranges: Vec<KeyRange>, name: &LockName) -> [Vec<KeyRange>;
 
 /// Returns, in order, the keys at which a scan passes from names up to `name` to names after it, or back.
 fn boundaries(keys: &Keys, name: &str) -> Vec<Vec<u8>> {
+    // The keys of the names that continue a stem with a slash, by the byte that follows the stem.
+    const SLASH: Range<u8> = b'\t'..b'\n';
+    // Likewise, the keys of the lock whose name is the stem itself.
+    const OWN_QUEUE: Range<u8> = b'/'..b'0';
+
     let mut boundaries = Vec::new();
-    for (index, next) in name.char_indices().map(|(index, next)| (index, Some(next))).chain([(name.len(), None)]) {
-        let bytes: &[u8] = match next {
-            // Of the keys with this stem, only the lock's own queue is not after it.
-            None => b"\t/0",
-            // The stem's own queue, and the characters below the slash, have earlier names but later keys.
-            Some('/') => b"\n0",
-            // A slash has later names but earlier keys. For the stem's own queue it is the reverse.
-            Some(..'/') => b"\t\n/0",
-            Some(_) => continue,
-        };
-        let stem = keys.name_prefix(&name[..index]);
-        boundaries.extend(bytes.iter().map(|byte| [stem.as_bytes(), &[*byte]].concat()));
+    let mut add = |stem: &str, bytes: &[u8]| {
+        let stem = keys.name_prefix(stem);
+        boundaries.extend(bytes.iter().map(|byte| append(&stem, *byte)));
+    };
+    for (index, next) in name.char_indices() {
+        let stem = &name[..index];
+        if next == '/' {
+            // The characters below the slash, and the stem's own queue, have earlier names but later keys.
+            add(stem, &[SLASH.end, OWN_QUEUE.end]);
+        } else if next < '/' {
+            // A slash has later names but earlier keys. The stem's own queue has an earlier name but later keys.
+            add(stem, &[SLASH.start, SLASH.end, OWN_QUEUE.start, OWN_QUEUE.end]);
+        }
     }
+    // All keys that begin with the whole name belong to later names, except for the lock's own queue.
+    add(name, &[SLASH.start, OWN_QUEUE.start, OWN_QUEUE.end]);
     boundaries.sort_unstable();
     boundaries
 }
@@ -132,18 +174,31 @@ fn boundaries(keys: &Keys, name: &str) -> Vec<Vec<u8>> {
 mod tests {
     use super::*;
 
+    /// Returns the valid names of up to three characters from around the slash.
+    fn short_names() -> Vec<LockName> {
+        let parts = ["", " ", ".", "/", "0", "é"];
+        let mut names = Vec::new();
+        for first in parts {
+            for second in parts {
+                for third in parts {
+                    names.extend(LockName::new([first, second, third].concat()).ok());
+                }
+            }
+        }
+        names
+    }
+
     #[test]
     fn each_key_is_on_the_side_of_its_name() {
-        let parts = ["", " ", ".", "/", "0", "é"];
-        let names = parts.map(|a| parts.map(|b| parts.map(|c| LockName::new([a, b, c].concat()))));
-        let names = Vec::from_iter(names.into_iter().flatten().flatten().flatten());
+        let names = short_names();
         for keys in ["lock/", ""].map(Keys::new) {
             for pivot in &names {
                 let sides = split(&keys, vec![with_prefix(&keys, "")], pivot);
                 for name in &names {
                     let key = (keys.queue(name) + "1f").into_bytes();
-                    let found = sides.each_ref().map(|side| side.iter().filter(|range| range.contains(&key)).count());
-                    assert_eq!(found, if name <= pivot { [1, 0] } else { [0, 1] }, "{name:?} and {pivot:?}");
+                    let count = |side: &[KeyRange]| side.iter().filter(|range| range.contains(&key)).count();
+                    let expected = if name <= pivot { [1, 0] } else { [0, 1] };
+                    assert_eq!([count(&sides.up_to), count(&sides.after)], expected, "{name:?} and {pivot:?}");
                 }
             }
         }

@@ -46,20 +46,29 @@ impl Ahead {
     }
 }
 
-/// Returns all entries of a lock's queue in order, and the revision at which they were read.
-pub(crate) async fn read(store: &Store, name: &LockName) -> Result<(Vec<Entry>, i64)> {
+/// All entries of a lock's queue in order, and the revision at which they were read.
+pub(crate) struct Snapshot {
+    pub(crate) entries: Vec<Entry>,
+    pub(crate) revision: i64,
+}
+
+pub(crate) async fn read(store: &Store, name: &LockName) -> Result<Snapshot> {
     let response = store.get(store.keys.queue(name).as_bytes(), &sorted(SortOrder::Ascend)).await?;
-    Ok((entries(&store.keys, &response).collect(), response.header().map_or(0, ResponseHeader::revision)))
+    Ok(Snapshot {
+        entries: entries(&store.keys, &response).collect(),
+        revision: response.header().map_or(0, ResponseHeader::revision),
+    })
 }
 
 pub(crate) async fn first(store: &Store, name: &LockName) -> Result<Option<Entry>> {
-    Ok(read(store, name).await?.0.into_iter().next())
+    Ok(read(store, name).await?.entries.into_iter().next())
 }
 
 /// Returns the entries that hold a lock: the first in its queue, and if that is a reader, the readers that follow it.
 pub(crate) async fn holders(store: &Store, name: &LockName) -> Result<Vec<Entry>> {
-    let (mut entries, _) = read(store, name).await?;
-    entries.truncate(entries.iter().take_while(|entry| entry.mode == Mode::Shared).count().max(1));
+    let mut entries = read(store, name).await?.entries;
+    let leading_readers = entries.iter().take_while(|entry| entry.mode == Mode::Shared).count();
+    entries.truncate(leading_readers.max(1));
     Ok(entries)
 }
 

@@ -37,7 +37,8 @@ impl Store {
 
     /// Executes a transaction atomically. Returns `None`, with no effect, if it puts a key whose lease has expired.
     pub(crate) async fn transact(&self, txn: Txn, hedge_delay: Duration) -> Result<TxnOutcome> {
-        let Response { value, was_resent } = self.cluster.request(hedge_delay, |to| send_txn(to, txn.clone())).await?;
+        let send = |connection| send_txn(connection, txn.clone());
+        let Response { value, was_resent } = self.cluster.request(hedge_delay, send).await?;
         Ok(value.map(|value| Response { value, was_resent }))
     }
 }

@@ -37,8 +37,10 @@ pub(crate) async fn watch_holder(store: &Store, name: &LockName, seen: Option<&H
             None => connection.watches.watch_for(Event::PutUnder(prefix.clone())).await?,
         };
         // This read detects any change from before the watch was created.
-        let (claims, _) = queue::read(store, name).await?;
-        if claims.first().map(|first| &first.owner) == seen.map(|seen| &seen.owner) {
+        let claims = queue::read(store, name).await?.entries;
+        let current_owner = claims.first().map(|first| &first.owner);
+        let seen_owner = seen.map(|seen| &seen.owner);
+        if current_owner == seen_owner {
             watched.has_occurred().await;
         }
         Ok(())
@@ -50,10 +52,11 @@ pub(crate) async fn watch_holder(store: &Store, name: &LockName, seen: Option<&H
 async fn retry<F: Future<Output = Result<()>>>(store: &Store, key: &str, watch: impl Fn(Arc<Connection>) -> F) {
     let mut backoff = Backoff::after_immediate_retry(MIN_BACKOFF, MAX_BACKOFF);
     loop {
-        if let Ok(connection) = Box::pin(store.cluster.connection()).await
-            && (watch(Arc::clone(&connection)).await.is_ok() || connection.watches.has_ended())
-        {
-            return;
+        if let Ok(connection) = Box::pin(store.cluster.connection()).await {
+            let watched = watch(Arc::clone(&connection)).await;
+            if watched.is_ok() || connection.watches.has_ended() {
+                return;
+            }
         }
         sleep(backoff.advance()).await;
         // A read refreshes the auth token, and moves on to a member that works.
@@ -77,14 +80,16 @@ async fn watch_grant(store: &Store, connection: &Connection, claim: &Claim) -> R
 /// Watches the claim's own key and its predecessor. A watch on the whole queue would wake every waiter whenever one
 /// leaves.
 ///
-/// The predecessor may leave the queue without acquiring the lock. Only a read shows that, and the claim's next request
-/// is one, so this returns anyway.
+/// This also returns if the predecessor leaves the queue without having held the lock. Only a read can show whether the
+/// claim is then first, and the claim's next request includes that read.
 async fn watch_turn(store: &Store, connection: &Connection, claim: &Claim) -> Result<()> {
     let Some(place) = &claim.place else { return watch_until_free(store, connection, claim).await };
     let Some((_, Some(predecessor))) = ClaimState::from_place(place) else { return Ok(()) };
     let keys = [store.keys.claim(claim), store.keys.queue(&claim.name) + &predecessor.owner];
+    let [own_key, predecessor_key] = &keys;
     let watches = &connection.watches;
-    let (mut own, mut ahead) = tokio::try_join!(watches.watch(&keys[0]), watches.watch(&keys[1]))?;
+    let (mut own, mut ahead) = tokio::try_join!(watches.watch(own_key), watches.watch(predecessor_key))?;
+
     let was_deleted = async {
         // This read detects any change from before the watches were created.
         match &store.get_each(&keys).await?[..] {
@@ -103,14 +108,18 @@ async fn watch_turn(store: &Store, connection: &Connection, claim: &Claim) -> Re
 async fn watch_until_free(store: &Store, connection: &Connection, claim: &Claim) -> Result<()> {
     let owner = claim.owner.to_string();
     loop {
-        let (mut ahead, _) = queue::read(store, &claim.name).await?;
+        let mut ahead = queue::read(store, &claim.name).await?.entries;
         // A request whose response was lost may have put the claim's key.
-        ahead.truncate(ahead.iter().position(|entry| entry.owner == owner).unwrap_or(ahead.len()));
+        if let Some(own_position) = ahead.iter().position(|entry| entry.owner == owner) {
+            ahead.truncate(own_position);
+        }
         let is_only_one = ahead.len() == 1;
         let Some(last) = Predecessor::among(ahead.into_iter().rev(), claim.mode) else { return Ok(()) };
+
         let key = store.keys.queue(&claim.name) + &last.owner;
         let mut watched = connection.watches.watch(&key).await?;
-        if store.get_one(&key).await?.is_some_and(|kv| kv.create_revision() == last.revision) {
+        let still_exists = store.get_one(&key).await?.is_some_and(|kv| kv.create_revision() == last.revision);
+        if still_exists {
             let has_occurred = watched.has_occurred().await;
             if is_only_one || !has_occurred {
                 return Ok(());

@@ -1,6 +1,7 @@
 //! Stores each watermark as a key without a lease.
 //!
-//! Each write requires the revision or the lower value that was read, so a delayed or resent one never lowers it.
+//! Each write is conditional on the revision or the value that was read, so a delayed or resent write never lowers a
+//! watermark.
 use std::collections::HashMap;
 use std::sync::Mutex;
 
@@ -18,15 +19,17 @@ const MAX_REMEMBERED: usize = 4096;
 
 /// The values that this client has seen last. If one is still stored, raising it takes one request instead of two.
 #[derive(Default)]
-pub(crate) struct LastValues(Mutex<HashMap<LockName, u64>>);
+pub(crate) struct LastValues {
+    by_name: Mutex<HashMap<LockName, u64>>,
+}
 
 impl LastValues {
     fn get(&self, name: &LockName) -> Option<u64> {
-        lock(&self.0).get(name).copied()
+        lock(&self.by_name).get(name).copied()
     }
 
     fn insert(&self, name: &LockName, value: u64) {
-        let mut values = lock(&self.0);
+        let mut values = lock(&self.by_name);
         if values.len() == MAX_REMEMBERED {
             values.clear();
         }
@@ -36,7 +39,8 @@ impl LastValues {
 
 pub(crate) async fn raise(store: &Store, last_values: &LastValues, name: &LockName, to: u64) -> Result<u64> {
     let value = match last_values.get(name) {
-        Some(last) if (1..to).contains(&last) => replace(store, name, last, to).await?,
+        // The value 0 stands for a missing key, which cannot be compared by value.
+        Some(last) if last != 0 && last < to => replace(store, name, last, to).await?,
         _ => read_and_raise(store, name, to).await?,
     };
     last_values.insert(name, value);
@@ -57,7 +61,10 @@ async fn read_and_raise(store: &Store, name: &LockName, to: u64) -> Result<u64> 
     let key = store.keys.watermark(name);
     let mut stored = store.get_one(&key).await?;
     loop {
-        let value = stored.as_ref().map_or(Ok(0), |stored| parse_watermark(name, stored.value()))?;
+        let value = match &stored {
+            Some(stored) => parse_watermark(name, stored.value())?,
+            None => 0,
+        };
         if value >= to {
             return Ok(value);
         }
@@ -82,13 +89,17 @@ pub(crate) async fn clear(store: &Store, name: &LockName) -> Result<()> {
 
 pub(crate) async fn list(store: &Store, after: Option<&LockName>) -> Result<Page<LockName>> {
     let prefix = store.keys.watermarks();
+    // The zero byte gives the lowest key that follows `after`.
     let start = format!("{prefix}{}\0", after.map_or("", LockName::as_str));
     // UTF-8 has no byte 0xff.
     let options = GetOptions::new().with_range([prefix.as_bytes(), &[0xff]].concat());
     let response = store.get(start.as_bytes(), &options.with_keys_only().with_limit(PAGE_SIZE)).await?;
+
     let name = |stored: &KeyValue| LockName::new(stored.key_str().ok()?.strip_prefix(&prefix)?).ok();
     let mut page = Page::last(Vec::from_iter(response.kvs().iter().filter_map(name)));
-    page.next = page.items.last().filter(|_| response.more()).cloned();
+    if response.more() {
+        page.next = page.items.last().cloned();
+    }
     Ok(page)
 }
 
@@ -97,6 +108,7 @@ async fn write(store: &Store, key: &str, revision: i64, operation: TxnOp) -> Res
     write_if(store, Compare::mod_revision(key, CompareOp::Equal, revision), operation).await
 }
 
+/// Applies `operation` if `condition` holds, and returns whether it did.
 async fn write_if(store: &Store, condition: Compare, operation: TxnOp) -> Result<bool> {
     let transaction = Txn::new().when([condition]).and_then([operation]);
     Ok(store.transact(transaction, HEDGE_DELAY).await?.is_some_and(|response| response.value.succeeded()))

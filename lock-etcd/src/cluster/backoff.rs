@@ -1,4 +1,4 @@
-//! The backoff of a request after a round of attempts, which is as many as there are members.
+//! The backoff of a request after each round of attempts. A round has one attempt per member.
 use std::time::Duration;
 
 use lock_core::Error;
@@ -26,8 +26,12 @@ impl RoundBackoff {
         if !self.attempts.is_multiple_of(self.member_count) {
             return Duration::ZERO;
         }
-        // The delay doubles only for overloaded members. After a broken connection, a new one may work soon.
-        let mut copy = self.backoff;
-        if is_transport_error(error) { copy.advance() } else { self.backoff.advance() }
+        if is_transport_error(error) {
+            // A new connection may work soon, so the delay does not grow: only a copy of the backoff advances.
+            let mut copy = self.backoff;
+            return copy.advance();
+        }
+        // The members may be overloaded, so the delay doubles.
+        self.backoff.advance()
     }
 }

@@ -10,7 +10,7 @@ use crate::error::is_unusable_member;
 #[derive(Default)]
 pub(super) struct Failures {
     member_count: usize,
-    /// The latest error that a retry may fix. A refused connection replaces a hiccup only once all members refuse.
+    /// The most relevant error that a retry may fix.
     transient: Option<Error>,
     unusable: BTreeMap<usize, Error>,
     /// The members that refused the connection or were unusable, since the last failure of another kind.
@@ -37,19 +37,37 @@ impl Failures {
         }
         if is_unusable {
             self.unusable.insert(member, error);
-        } else if error.is_hiccup() || self.is_final(false) || !self.transient.as_ref().is_some_and(Error::is_hiccup) {
+        } else if self.replaces_transient(&error) {
             self.transient = Some(error);
         }
         Ok(())
     }
 
+    /// Whether to report `error` instead of the previous transient error. The latest error wins, except that a lasting
+    /// one, such as a refused connection, replaces a [hiccup](Error::is_hiccup) only once no member is left to try.
+    fn replaces_transient(&self, error: &Error) -> bool {
+        let previous_is_hiccup = self.transient.as_ref().is_some_and(Error::is_hiccup);
+        if previous_is_hiccup && !error.is_hiccup() {
+            return self.all_unusable() || self.all_refused();
+        }
+        true
+    }
+
     /// Whether to give up: all members are unusable, or all refuse connections and no response can arrive any more.
     pub(super) fn is_final(&self, has_pending: bool) -> bool {
-        self.unusable.len() == self.member_count || (self.refused.len() == self.member_count && !has_pending)
+        self.all_unusable() || (self.all_refused() && !has_pending)
+    }
+
+    fn all_unusable(&self) -> bool {
+        self.unusable.len() == self.member_count
+    }
+
+    fn all_refused(&self) -> bool {
+        self.refused.len() == self.member_count
     }
 
     pub(super) fn into_error(self) -> Error {
-        let transient = self.transient.filter(|_| self.unusable.len() < self.member_count);
+        let transient = if self.all_unusable() { None } else { self.transient };
         let error = combine(transient, self.unusable.into_values().next());
         // Even if the last attempt had no effect, an earlier one may have had one.
         if self.in_doubt { error.with_possible_effect() } else { error }
@@ -60,11 +78,14 @@ impl Failures {
 pub(crate) fn cluster_error(errors: Vec<Error>) -> Error {
     let (mut transient, mut permanent): (Vec<_>, Vec<_>) =
         errors.into_iter().partition(|error| error.kind() == ErrorKind::Unavailable);
-    // A member that refuses connections does not show that the others will stay unavailable.
-    transient.sort_by_key(Error::is_hiccup);
     // An error such as a wrong password applies to the whole cluster.
-    let decisive = permanent.iter().find(|error| !is_unusable_member(error)).cloned();
-    decisive.unwrap_or_else(|| combine(transient.pop(), permanent.pop()))
+    if let Some(error) = permanent.iter().find(|error| !is_unusable_member(error)) {
+        return error.clone();
+    }
+    // Hiccups sort last, and so are preferred: a member that refuses connections does not show that the others will
+    // stay unavailable.
+    transient.sort_by_key(Error::is_hiccup);
+    combine(transient.pop(), permanent.pop())
 }
 
 /// Returns the error of a request that no member served. It is transient if any member may recover.

@@ -9,7 +9,7 @@ use lock_core::internal::Backoff;
 use lock_core::{Error, ErrorKind, Result, Timeouts};
 use tokio::time::{Instant, timeout_at};
 
-use super::member::SharedConnection;
+use super::member::{SharedConnection, Timed};
 
 /// How long a request waits for a member before it is also sent to the next one, unless it sets another delay.
 pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);
@@ -35,13 +35,14 @@ pub(super) struct Target {
 pub(super) struct Hedging<'a, F: Future> {
     /// The connections on which the hedge delay passed without a response.
     unresponsive: Vec<SharedConnection>,
+    /// Each attempt resolves to its target and its result.
     pending: FuturesUnordered<Join<Ready<Target>, F>>,
     delay: Duration,
     next_delays: Backoff,
     latency: &'a Latency,
 }
 
-impl<'a, T, F: Future<Output = Result<(T, Duration)>>> Hedging<'a, F> {
+impl<'a, T, F: Future<Output = Result<Timed<T>>>> Hedging<'a, F> {
     pub(super) fn new(requested: Duration, latency: &'a Latency, timeouts: Timeouts) -> Self {
         // Resending each request over a new connection before its response can arrive would only add to an overload.
         let first = requested.max(latency.get() * 2).min(timeouts.request_timeout() / 2);
@@ -50,7 +51,7 @@ impl<'a, T, F: Future<Output = Result<(T, Duration)>>> Hedging<'a, F> {
         Self { unresponsive: Vec::new(), pending: FuturesUnordered::new(), delay, next_delays, latency }
     }
 
-    /// Adds an attempt, which returns a response and its latency.
+    /// Adds an attempt, which runs concurrently with the earlier ones.
     pub(super) fn start(&mut self, target: &Target, attempt: F) {
         self.pending.push(join(ready(target.clone()), attempt));
     }
@@ -70,17 +71,17 @@ impl<'a, T, F: Future<Output = Result<(T, Duration)>>> Hedging<'a, F> {
             return (latest, Err(Error::new(ErrorKind::Unavailable, "no response")));
         };
         let (target, result) = next.expect("an attempt is pending");
-        if let Ok((_, latency)) = &result {
-            self.latency.record(*latency);
+        if let Ok(response) = &result {
+            self.latency.record(response.latency);
             self.end_unresponsive_watches(Some(&target.connection));
         }
-        (target, result.map(|(value, _)| value))
+        (target, result.map(|response| response.value))
     }
 
     /// Returns the first success of a pending attempt, if there is one by `end`.
     pub(super) async fn late_response(&mut self, end: Instant) -> Option<T> {
         while let Ok(Some((_, result))) = timeout_at(end, self.pending.next()).await {
-            if let Ok((value, latency)) = result {
+            if let Ok(Timed { value, latency }) = result {
                 self.latency.record(latency);
                 return Some(value);
             }
@@ -88,10 +89,13 @@ impl<'a, T, F: Future<Output = Result<(T, Duration)>>> Hedging<'a, F> {
         None
     }
 
-    /// Notifies the watchers on the unresponsive connections that they get no more events. This waits for the end of
+    /// Notifies the watchers on the unresponsive connections that they get no more events. Call this only at the end of
     /// the request: if all members are merely slow, the watchers would add even more requests.
     pub(super) fn end_unresponsive_watches(&self, responded: Option<&SharedConnection>) {
-        for connection in self.unresponsive.iter().filter(|other| !responded.is_some_and(|it| it.ptr_eq(other))) {
+        for connection in &self.unresponsive {
+            if responded.is_some_and(|responded| responded.ptr_eq(connection)) {
+                continue;
+            }
             if let Some(Ok(connection)) = connection.peek() {
                 connection.watches.end();
             }
@@ -99,17 +103,19 @@ impl<'a, T, F: Future<Output = Result<(T, Duration)>>> Hedging<'a, F> {
     }
 }
 
-/// A moving average, in microseconds, of how long responses took or were missing for.
+/// A moving average of the response times. A missing response counts with the time that the request waited for it.
 #[derive(Default)]
-pub(crate) struct Latency(AtomicU64);
+pub(crate) struct Latency {
+    micros: AtomicU64,
+}
 
 impl Latency {
     pub(crate) fn get(&self) -> Duration {
-        Duration::from_micros(self.0.load(Ordering::Relaxed))
+        Duration::from_micros(self.micros.load(Ordering::Relaxed))
     }
 
     fn record(&self, sample: Duration) {
         let average = (self.get() + sample) / 2;
-        self.0.store(u64::try_from(average.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.micros.store(u64::try_from(average.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 }

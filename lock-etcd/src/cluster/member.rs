@@ -18,6 +18,12 @@ use crate::error::{ClientResult, is_unusable_member, lacks_user};
 /// first caller may be cancelled while others wait for it.
 pub(crate) type SharedConnection = Shared<BoxFuture<'static, Result<Arc<Connection>>>>;
 
+/// A response, and how long the member took to send it.
+pub(super) struct Timed<T> {
+    pub(super) value: T,
+    pub(super) latency: Duration,
+}
+
 pub(crate) struct Member {
     pub(crate) address: Address,
     host: Arc<RemoteHost>,
@@ -34,9 +40,12 @@ impl Member {
     /// Returns the current connection, or starts to open a new one.
     pub(crate) fn connection(&self) -> SharedConnection {
         let mut current = lock(&self.current);
-        if let Some(connection) = current.as_ref().filter(|connection| connection.peek().is_none_or(is_open)) {
+        if let Some(connection) = current.as_ref()
+            && is_open_or_opening(connection)
+        {
             return connection.clone();
         }
+
         let dialer = Arc::clone(&self.dialer);
         let host = Arc::clone(&self.host);
         let stopped = |error: JoinError| Err(Error::new(ErrorKind::Unavailable, error.to_string()).without_effect());
@@ -53,7 +62,7 @@ impl Member {
         connection: SharedConnection,
         backoff: Duration,
         send: impl Fn(Arc<Connection>) -> F,
-    ) -> Result<(T, Duration)> {
+    ) -> Result<Timed<T>> {
         // The backoff is part of the attempt, so that a slow response to an earlier one can arrive meanwhile.
         if !backoff.is_zero() {
             sleep(backoff).await;
@@ -62,7 +71,7 @@ impl Member {
         let sent_at = Instant::now();
         let response = connection.request(|| send(Arc::clone(&connection))).await?;
         connection.first_response.call_once(|| self.dialer.log.connected(&self.address));
-        Ok((response, sent_at.elapsed()))
+        Ok(Timed { value: response, latency: sent_at.elapsed() })
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -75,7 +84,8 @@ impl Member {
 
     /// Like [`is_unusable_member`], but also detects a member that runs without `--client-cert-auth`.
     pub(super) fn is_unusable(&self, error: &Error) -> bool {
-        let needs_cert_auth = self.dialer.access.login.is_none() && self.dialer.tls().and_then(Tls::identity).is_some();
+        let has_client_certificate = self.dialer.tls().and_then(Tls::identity).is_some();
+        let needs_cert_auth = has_client_certificate && self.dialer.access.login.is_none();
         is_unusable_member(error) || (needs_cert_auth && lacks_user(error))
     }
 
@@ -88,6 +98,10 @@ impl Member {
     pub(crate) fn close(&self) {
         lock(&self.current).take();
     }
+}
+
+fn is_open_or_opening(connection: &SharedConnection) -> bool {
+    connection.peek().is_none_or(is_open)
 }
 
 fn is_open(result: &Result<Arc<Connection>>) -> bool {

@@ -77,7 +77,9 @@ impl Cluster {
     ) -> Result<Response<T>> {
         let timeouts = self.dialer.timeouts.get();
         let deadline = self.prepare(hedge_delay, timeouts.request_timeout()).await?;
-        let last_response_at = deadline + self.dialer.timeouts.response().saturating_sub(timeouts.request_timeout());
+        // No attempt starts after the deadline, but an extension waits this much longer for the pending ones.
+        let grace_period = self.dialer.timeouts.response().saturating_sub(timeouts.request_timeout());
+
         let mut hedging = Hedging::new(hedge_delay, &self.latency, timeouts);
         let mut failures = Failures::new(self.members.len());
         let mut backoff = RoundBackoff::new(self.members.len());
@@ -86,6 +88,7 @@ impl Cluster {
             let index = self.preferred.load(Ordering::Relaxed);
             let latest = Target { index, connection: self.members[index].connection() };
             hedging.start(&latest, self.members[index].send(latest.connection.clone(), delay, &send));
+
             let (target, result) = hedging.next(latest, delay, deadline).await;
             let member = &self.members[target.index];
             let error = match result {
@@ -95,18 +98,20 @@ impl Cluster {
                 }
                 Err(error) => member.add_address(error),
             };
+
             delay = backoff.after(&error);
             failures.record(target.index, member.is_unusable(&error), error)?;
             self.fail_over(&target);
-            // A timeout during the backoff would hide the member's error.
-            let needed = if hedging.has_pending() { Duration::ZERO } else { delay * 2 };
-            if Instant::now() + needed >= deadline || failures.is_final(hedging.has_pending()) {
+            // Give up early if the backoff leaves too little time: a timeout during it would hide the member's error.
+            let time_needed = if hedging.has_pending() { Duration::ZERO } else { delay * 2 };
+            if Instant::now() + time_needed >= deadline || failures.is_final(hedging.has_pending()) {
                 break;
             }
         }
-        if last_response_at > deadline
+
+        if !grace_period.is_zero()
             && !failures.is_final(hedging.has_pending())
-            && let Some(value) = hedging.late_response(last_response_at).await
+            && let Some(value) = hedging.late_response(deadline + grace_period).await
         {
             return Ok(Response { value, was_resent: true });
         }
@@ -138,11 +143,17 @@ impl Cluster {
             return Err(Error::new(ErrorKind::InvalidConfig, "invalid server list: expected at least one server"));
         }
         let first = self.preferred.load(Ordering::Relaxed);
-        let members = self.members.iter().enumerate().cycle().skip(first).take(self.members.len());
-        let attempts = members.map(|(index, member)| async move {
-            member.connection().await.map(|_| index).map_err(|error| member.add_address(error))
+        let indexes = (first..self.members.len()).chain(0..first);
+        let attempts = indexes.map(|index| async move {
+            let member = &self.members[index];
+            match member.connection().await {
+                Ok(_) => Ok(index),
+                Err(error) => Err(member.add_address(error)),
+            }
         });
-        first_success(attempts.collect(), hedge_delay).await.map(|index| self.prefer(index)).map_err(cluster_error)
+        let connected = first_success(attempts.collect(), hedge_delay).await.map_err(cluster_error)?;
+        self.prefer(connected);
+        Ok(())
     }
 
     /// Prefers the member after the one that failed, unless another request has already moved on.

@@ -9,6 +9,7 @@ use etcd_client::{Client, ConnectOptions};
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result, Secret};
 use lock_net::{Authenticator, Login, SharedTimeouts};
+use tokio::sync::OwnedMutexGuard;
 use tokio::sync::watch::Sender;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderValue, Request};
@@ -32,10 +33,17 @@ pub(crate) struct AuthTokens {
     /// A key that the user may read.
     key: String,
     /// The result of the last successful authentication.
-    latest: Mutex<Option<(Login, Token)>>,
+    latest: Mutex<Option<IssuedToken>>,
     single_flight: SingleFlight,
-    /// Has a receiver for each connection whose member has a quorum, but has not accepted the latest token.
+    /// Counts the connections whose member has a quorum, but has not accepted the latest token. Each of them holds a
+    /// receiver. Nothing is sent on the channel.
     separate_tokens: Sender<()>,
+}
+
+/// A token, and the credentials for which the cluster issued it.
+struct IssuedToken {
+    login: Login,
+    token: Token,
 }
 
 impl AuthTokens {
@@ -49,6 +57,7 @@ impl AuthTokens {
     /// Returns a token that the member at `channel` accepts, or `None` if authentication is disabled.
     pub(crate) async fn token(self: &Arc<Self>, channel: &Channel, login: &Login) -> Result<Option<Token>> {
         let anonymous = client(channel, TokenSlot::default()).await?;
+        // Once set, this counts the connection in `separate_tokens` until the call ends.
         let subscription = OnceLock::new();
         loop {
             let latest = self.latest(login);
@@ -59,34 +68,48 @@ impl AuthTokens {
                 }
                 Ok(())
             };
+
             if let Some(token) = &latest {
                 let is_accepted = tokio::select! {
                     biased;
                     is_accepted = self.is_accepted(channel, token) => is_accepted?,
                     // A member does not respond to a simple token until it has applied the log index in it, which may
                     // never happen if the token is from another cluster, or from before a restore.
-                    overtaken = self.single_flight.overtake(&probe) => overtaken.map(|()| false)?,
+                    overtaken = self.single_flight.overtake(&probe) => {
+                        overtaken?;
+                        false
+                    }
                 };
                 if is_accepted {
                     return Ok(latest);
                 }
             }
-            // Only a member with a quorum can authenticate a client. An election fails the first check.
+
+            // Only a member with a quorum can authenticate a client. An election fails the first probe, so retry once.
             if probe().await.is_err() {
                 probe().await?;
             }
             let permit = self.single_flight.acquire(probe).await;
             if self.latest(login) == latest {
-                let (tokens, login) = (Arc::clone(self), login.clone());
-                // The member computes the hash even if the caller is cancelled.
-                let task = tokio::spawn(async move {
-                    let request =
-                        tokens.timeouts.connect_deadline().run("the server", tokens.authenticate(&anonymous, login));
-                    tokens.single_flight.hold(permit, || tokens.check_quorum(&anonymous), request).await
-                });
-                return task.await.map_err(|stopped| Error::new(ErrorKind::Unavailable, stopped.to_string()))?;
+                return self.authenticate_in_task(anonymous, login.clone(), permit).await;
             }
+            // Another connection has obtained a token meanwhile, which this member may accept.
         }
+    }
+
+    /// Authenticates in a dedicated task, since the member computes the hash even if the caller is cancelled.
+    async fn authenticate_in_task(
+        self: &Arc<Self>,
+        anonymous: Client,
+        login: Login,
+        permit: OwnedMutexGuard<()>,
+    ) -> Result<Option<Token>> {
+        let tokens = Arc::clone(self);
+        let task = tokio::spawn(async move {
+            let request = tokens.timeouts.connect_deadline().run("the server", tokens.authenticate(&anonymous, login));
+            tokens.single_flight.hold(permit, || tokens.check_quorum(&anonymous), request).await
+        });
+        task.await.map_err(|stopped| Error::new(ErrorKind::Unavailable, stopped.to_string()))?
     }
 
     /// Replaces a token that the member at `channel` has rejected. The credentials may have changed too.
@@ -104,18 +127,24 @@ impl AuthTokens {
     }
 
     fn latest(&self, login: &Login) -> Option<Token> {
-        lock(&self.latest).as_ref().filter(|(used, _)| used == login).map(|(_, token)| token.clone())
+        match &*lock(&self.latest) {
+            Some(issued) if issued.login == *login => Some(issued.token.clone()),
+            _ => None,
+        }
     }
 
-    /// Sends a read with `token`. It is linearizable, since grpc-proxy caches other reads.
+    /// Sends a read with `token`. The read is linearizable, since grpc-proxy caches other reads.
     async fn is_accepted(&self, channel: &Channel, token: &Token) -> Result<bool> {
-        match client(channel, Arc::new(Mutex::new(Some(token.clone())))).await?.get(self.key.as_str(), None).await {
+        let slot = Arc::new(Mutex::new(Some(token.clone())));
+        let mut with_token = client(channel, slot).await?;
+        match with_token.get(self.key.as_str(), None).await {
             Err(error) if needs_auth_token(&error) => Ok(false),
             read => check_available(read).map(|()| true),
         }
     }
 
-    /// Waits until the member is up to date. It checks the permission for a linearizable read only after that.
+    /// Waits until the member is up to date. This needs no token: a member first catches up with the quorum, and only
+    /// then denies a linearizable read.
     async fn check_quorum(&self, anonymous: &Client) -> Result<()> {
         check_available(anonymous.kv_client().get(self.key.as_str(), None).await)
     }
@@ -130,7 +159,7 @@ impl AuthTokens {
         let invalid = |_| Error::new(ErrorKind::Unexpected, "the auth token is not a valid header value");
         let mut token = Token::from_str(response.token()).map_err(invalid)?;
         token.set_sensitive(true);
-        *lock(&self.latest) = Some((login, token.clone()));
+        *lock(&self.latest) = Some(IssuedToken { login, token: token.clone() });
         Ok(Some(token))
     }
 }
@@ -151,5 +180,8 @@ pub(crate) async fn client(channel: &Channel, slot: TokenSlot) -> Result<Client>
 
 /// Fails only if the member was unavailable. A denial is a response too.
 fn check_available<T>(response: ClientResult<T>) -> Result<()> {
-    response.err().map(classify).filter(|error| error.kind() == ErrorKind::Unavailable).map_or(Ok(()), Err)
+    match response.map_err(classify) {
+        Err(error) if error.kind() == ErrorKind::Unavailable => Err(error),
+        _ => Ok(()),
+    }
 }

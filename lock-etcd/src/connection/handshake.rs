@@ -55,14 +55,18 @@ impl Dialer {
     }
 
     async fn open(&self, host: &RemoteHost, login: Option<Login>) -> Result<Connection> {
-        let tls = &self.certificates.load(self.tls(), &host.address().host).await?.map(|tls| tls.with_alpn("h2"));
+        let tls = self.certificates.load(self.tls(), &host.address().host).await?;
+        let tls = &tls.map(|tls| tls.with_alpn("h2"));
         let endpoint = &self.endpoint(host)?;
         let login = login.as_ref();
         let attempt = |address, _| async move {
             let stream = Stream::connect(address, tls.as_ref()).await?;
             let status = stream.status();
-            let open =
-                async { Connection::open(channel(endpoint, stream).await?, status.clone(), &self.tokens, login).await };
+            let open = async {
+                let channel = channel(endpoint, stream).await?;
+                Connection::open(channel, status.clone(), &self.tokens, login).await
+            };
+            // If the stream itself has failed, its error is more precise than the one from gRPC.
             open.await.map_err(|error| status.failure().unwrap_or(error))
         };
         host.connect(self.timeouts.connect_deadline(), attempt).await
@@ -73,12 +77,13 @@ impl Dialer {
         let invalid = |_| Error::new(ErrorKind::InvalidConfig, "invalid host: expected a DNS name or an IP address");
         let scheme = if self.tls().is_some() { "https" } else { "http" };
         let origin = Endpoint::from_shared(format!("{scheme}://{address}")).map_err(invalid)?;
+        let ping_timeout = MIN_PING_TIMEOUT.max(self.timeouts.get().op_timeout * 3 / 5);
         // With `https` here, tonic would add a second layer of TLS.
         Ok(Endpoint::from_shared(format!("http://{address}"))
             .map_err(invalid)?
             .origin(origin.uri().clone())
             .http2_keep_alive_interval(PING_INTERVAL)
-            .keep_alive_timeout(MIN_PING_TIMEOUT.max(self.timeouts.get().op_timeout * 3 / 5))
+            .keep_alive_timeout(ping_timeout)
             // Servers close idle connections that are pinged at all.
             .keep_alive_while_idle(false))
     }
@@ -88,7 +93,9 @@ impl Dialer {
 async fn channel(endpoint: &Endpoint, stream: Stream) -> Result<Channel> {
     // tonic must not reconnect: a new connection needs new addresses, certificates and credentials.
     let mut stream = Some(TokioIo::new(stream));
-    let connector =
-        tower::service_fn(move |_| ready(stream.take().ok_or_else(|| io::Error::other("the connection was closed"))));
+    let connector = tower::service_fn(move |_| match stream.take() {
+        Some(stream) => ready(Ok(stream)),
+        None => ready(Err(io::Error::other("the connection was closed"))),
+    });
     endpoint.connect_with_connector(connector).await.map_err(|error| classify(error.into()))
 }

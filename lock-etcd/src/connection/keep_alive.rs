@@ -25,7 +25,7 @@ struct KeepAliveRequest {
 struct KeepAliveResponse {
     #[prost(int64, tag = "2")]
     id: i64,
-    /// It is 0 if the lease does not exist.
+    /// The new TTL in seconds, or 0 if the lease does not exist.
     #[prost(int64, tag = "3")]
     ttl: i64,
 }
@@ -41,6 +41,7 @@ pub(super) async fn keep_alive(
     let _end_on_drop = ended.clone().drop_guard();
     let requests = stream::iter(pending.clone()).map(|id| KeepAliveRequest { id }).chain(stream::pending());
     let mut request = Request::new(requests.take_until(ended.cancelled_owned()));
+
     let mut headers = HeaderMap::new();
     headers.insert("hasleader", HeaderValue::from_static("true"));
     if let Some(token) = token {
@@ -52,10 +53,12 @@ pub(super) async fn keep_alive(
     grpc.ready().await.map_err(|error| Status::from_error(error.into()))?;
     let codec = ProstCodec::<KeepAliveRequest, KeepAliveResponse>::default();
     let mut responses = grpc.streaming(request, PathAndQuery::from_static(METHOD), codec).await?.into_inner();
+
     let mut alive = HashSet::new();
     while !pending.is_empty() {
         let response = responses.message().await?.ok_or_else(|| Status::unavailable("the keep-alive stream ended"))?;
-        if pending.remove(&response.id) && response.ttl > 0 {
+        let was_pending = pending.remove(&response.id);
+        if was_pending && response.ttl > 0 {
             alive.insert(response.id);
         }
     }

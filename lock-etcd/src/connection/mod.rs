@@ -28,9 +28,14 @@ pub(crate) struct Connection {
     token: TokenSlot,
     /// `None` without credentials.
     tokens: Option<Arc<AuthTokens>>,
-    /// When the last attempt to replace the token ended, and its result. It is locked during an attempt.
-    renewal: tokio::sync::Mutex<Option<(Instant, Result<()>)>>,
+    /// The last attempt to replace the token. The mutex is held during an attempt.
+    renewal: tokio::sync::Mutex<Option<TokenRenewal>>,
     status: StreamStatus,
+}
+
+struct TokenRenewal {
+    ended_at: Instant,
+    result: Result<()>,
 }
 
 /// How a connection authenticates.
@@ -60,7 +65,7 @@ impl Connection {
                 _ => {}
             },
         }
-        let tokens = login.map(|_| Arc::clone(tokens));
+        let tokens = if login.is_some() { Some(Arc::clone(tokens)) } else { None };
         let watches = WatchMultiplexer::new(client.watch_client());
         let renewal = tokio::sync::Mutex::default();
         Ok(Self { client, watches, first_response: Once::new(), channel, token, tokens, renewal, status })
@@ -82,10 +87,12 @@ impl Connection {
     }
 
     pub(crate) fn auth(&self) -> Auth {
-        match (&self.tokens, &*lock(&self.token)) {
-            (None, _) => Auth::NoCredentials,
-            (_, None) => Auth::Disabled,
-            _ => Auth::Password,
+        if self.tokens.is_none() {
+            Auth::NoCredentials
+        } else if lock(&self.token).is_none() {
+            Auth::Disabled
+        } else {
+            Auth::Password
         }
     }
 
@@ -94,34 +101,43 @@ impl Connection {
     pub(crate) async fn request<T, F: Future<Output = ClientResult<T>>>(&self, send: impl Fn() -> F) -> Result<T> {
         let Some(tokens) = &self.tokens else { return send().await.map_err(classify) };
         let sent_at = Instant::now();
-        // Without a token, the server may have checked the permissions of the client certificate's name.
-        let is_stale = |error: &etcd_client::Error, auth: Auth| {
-            needs_auth_token(error) || (auth == Auth::Disabled && is_permission_denied(error))
-        };
         let auth = self.auth();
         match send().await {
             // Boxed to keep the future of every request small.
-            Err(error) if is_stale(&error, auth) => Box::pin(self.renew(tokens, sent_at)).await?,
+            Err(error) if needs_new_token(&error, auth) => Box::pin(self.renew(tokens, sent_at)).await?,
             response => return response.map_err(classify),
         }
-        send().await.map_err(|error| {
-            if !is_stale(&error, self.auth()) {
-                return classify(error);
+        match send().await {
+            Err(error) if needs_new_token(&error, self.auth()) => {
+                // This rejection is transient: the credentials are valid, or the renewal would have failed.
+                Err(Error::new(ErrorKind::Unavailable, classify(error).to_string()).without_effect())
             }
-            // The credentials are valid, or the renewal would have failed.
-            Error::new(ErrorKind::Unavailable, classify(error).to_string()).without_effect()
-        })
+            response => response.map_err(classify),
+        }
     }
 
     /// Replaces the token of a request from `sent_at`, unless another request has tried that since.
     async fn renew(&self, tokens: &Arc<AuthTokens>, sent_at: Instant) -> Result<()> {
         let mut renewal = self.renewal.lock().await;
-        if let Some((_, result)) = renewal.as_ref().filter(|(ended_at, _)| *ended_at > sent_at) {
-            return result.clone();
+        if let Some(last) = renewal.as_ref()
+            && last.ended_at > sent_at
+        {
+            return last.result.clone();
         }
-        let renewed = tokens.renew(&self.channel).await;
-        let result = renewed.map(|token| *lock(&self.token) = token).map_err(Error::without_effect);
-        *renewal = Some((Instant::now(), result.clone()));
+        let result = match tokens.renew(&self.channel).await {
+            Ok(token) => {
+                *lock(&self.token) = token;
+                Ok(())
+            }
+            Err(error) => Err(error.without_effect()),
+        };
+        *renewal = Some(TokenRenewal { ended_at: Instant::now(), result: result.clone() });
         result
     }
+}
+
+/// Whether a new auth token may fix the error of a request that was sent with `auth`.
+fn needs_new_token(error: &etcd_client::Error, auth: Auth) -> bool {
+    // Without a token, the server may have checked the permissions of the client certificate's name.
+    needs_auth_token(error) || (auth == Auth::Disabled && is_permission_denied(error))
 }

@@ -1,7 +1,9 @@
 //! Allows one pending `Authenticate` request at a time, without waiting for one that is lost.
 //!
-//! A timeout cannot distinguish a lost request from a slow one, and it is slowest when duplicates hurt most. So members
-//! are compared by a `probe`: a cheap request that needs the quorum, and that fails if the leader changes meanwhile.
+//! A timeout cannot distinguish a lost request from a slow one, and requests are slowest under overload, when
+//! duplicates hurt most. So each connection sends probes to its member: cheap requests that need the quorum, and that
+//! fail if the leader changes meanwhile. The pending request counts as stuck if its member responds to no probe while
+//! another member responds to several. Those probes are said to overtake the request.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +22,7 @@ pub(crate) struct SingleFlight {
     permit: Arc<Mutex<()>>,
     /// Signals that the member of the pending request has responded.
     progress: watch::Sender<()>,
+    /// Makes the pending request release the permit.
     stuck: Notify,
 }
 
@@ -28,13 +31,14 @@ impl SingleFlight {
         Self { timeouts, permit: Arc::default(), progress: watch::Sender::default(), stuck: Notify::new() }
     }
 
-    /// Waits for the permit. Makes its holder release it if that member is unresponsive while this one responds.
+    /// Waits for the permit. If the caller's probes overtake the pending request, that request releases the permit.
     pub(crate) async fn acquire<F: Future<Output = Result<()>>>(&self, probe: impl Fn() -> F) -> OwnedMutexGuard<()> {
         let supervise = async {
             let mut progress = self.progress.subscribe();
             loop {
                 tokio::select! {
                     biased;
+                    // Any progress restarts the count of the probes.
                     _ = progress.changed() => {}
                     overtaken = self.overtake(&probe) => if overtaken.is_ok() {
                         self.stuck.notify_waiters();
@@ -50,14 +54,14 @@ impl SingleFlight {
         permit
     }
 
-    /// Runs `request`, and keeps the permit unless its member is stuck or has lost the leader. A late response counts.
+    /// Runs `request` to its end. Releases the permit early if the request's member is stuck or has lost the leader.
     pub(crate) async fn hold<T, F: Future<Output = Result<()>>>(
         &self,
         permit: OwnedMutexGuard<()>,
         probe: impl Fn() -> F,
         request: impl Future<Output = T>,
     ) -> T {
-        let respond = async {
+        let probe_until_failure = async {
             sleep(self.probe_interval()).await;
             while probe().await.is_ok() {
                 self.progress.send_replace(());
@@ -68,7 +72,7 @@ impl SingleFlight {
         tokio::select! {
             biased;
             result = &mut request => return result,
-            () = respond => {}
+            () = probe_until_failure => {}
             () = self.stuck.notified() => {}
         }
         drop(permit);
@@ -84,7 +88,7 @@ impl SingleFlight {
         Ok(())
     }
 
-    /// Overtaking has to leave time to authenticate.
+    /// Overtaking a request may use a third of the connect timeout, which leaves time to authenticate.
     fn probe_interval(&self) -> Duration {
         MAX_PROBE_INTERVAL.min(self.timeouts.get().connect_timeout / (OVERTAKING_PROBES * 3))
     }

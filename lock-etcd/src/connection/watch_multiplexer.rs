@@ -97,20 +97,26 @@ impl WatchMultiplexer {
 
     /// Like [`watch`](Self::watch), for any event.
     pub(crate) async fn watch_for(&self, event: Event) -> Result<WatchedKey> {
-        let mut watched = {
-            let mut current = lock(&self.current);
-            let added = current.as_ref().and_then(|stream| stream.add(&event));
-            added.unwrap_or_else(|| {
-                let first = self.open_stream(&event);
-                *current = Some(first.stream.clone());
-                first
-            })
-        };
-        if watched.state.wait_for(|state| *state != State::Requested).await.is_ok() {
+        let mut watched = self.request_watch(&event);
+        let is_confirmed = watched.state.wait_for(|state| *state != State::Requested).await.is_ok();
+        if is_confirmed {
             return Ok(watched);
         }
         let reason = lock(&watched.stream.table).rejection.clone().unwrap_or_default();
         Err(Error::new(ErrorKind::Unavailable, format!("cannot create a watch: {reason}")))
+    }
+
+    /// Requests a watch on the current stream, or on a new stream if the current one accepts no more watches.
+    fn request_watch(&self, event: &Event) -> WatchedKey {
+        let mut current = lock(&self.current);
+        if let Some(stream) = current.as_ref()
+            && let Some(watched) = stream.add(event)
+        {
+            return watched;
+        }
+        let watched = self.open_stream(event);
+        *current = Some(watched.stream.clone());
+        watched
     }
 
     /// Opens a stream, and returns its first watch.
@@ -169,16 +175,22 @@ impl Drop for WatchedKey {
 
 impl Table {
     fn dispatch(&mut self, response: &WatchResponse) {
-        let state = match (response.created(), response.canceled()) {
-            (true, true) => return self.reject(response.cancel_reason()),
-            (true, false) => State::Armed,
+        let id = response.watch_id();
+        if response.created() && response.canceled() {
+            self.reject(response.cancel_reason());
+        } else if response.created() {
+            self.set_state(id, State::Armed);
+        } else if response.canceled() {
             // The history may have been compacted, for example. The watcher has to read the key again.
-            (false, true) => return drop(self.by_id.remove(&response.watch_id())),
-            // The server filters out the other type of event.
-            _ if !response.events().is_empty() => State::Occurred,
-            _ => return,
-        };
-        if let Some(watcher) = self.by_id.get(&response.watch_id()) {
+            self.by_id.remove(&id);
+        } else if !response.events().is_empty() {
+            // The server sends only the type of event that the watch waits for.
+            self.set_state(id, State::Occurred);
+        }
+    }
+
+    fn set_state(&self, id: i64, state: State) {
+        if let Some(watcher) = self.by_id.get(&id) {
             watcher.send_replace(state);
         }
     }
@@ -200,7 +212,10 @@ async fn drive(
     let Some(Request::Create(key, options)) = requests.recv().await else { return };
     let (mut sender, mut responses) = match client.watch(key, Some(options)).await {
         Ok(stream) => stream.split(),
-        Err(error) => return lock(table).reject(&message(&error)),
+        Err(error) => {
+            lock(table).reject(&message(&error));
+            return;
+        }
     };
     loop {
         tokio::select! {

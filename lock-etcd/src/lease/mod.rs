@@ -40,6 +40,12 @@ pub(crate) struct Renewal {
     pub(crate) response: TxnOutcome,
 }
 
+/// A lease that has not expired.
+pub(crate) struct LiveLease {
+    pub(crate) lease: Lease,
+    pub(crate) remaining: Duration,
+}
+
 impl Leases {
     pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
         Self { cluster, pool: LeasePool::new(), for_tombstones: Mutex::new(None), revocations: TaskTracker::new() }
@@ -48,7 +54,8 @@ impl Leases {
     /// Returns a new lease with at least this TTL.
     pub(crate) async fn grant(&self, ttl: Duration) -> Result<Lease> {
         let sent_at = self.pool.clock.now();
-        let grant = async |to: Arc<Connection>| to.client.lease_client().grant(whole_seconds(ttl), None).await;
+        let grant =
+            async |connection: Arc<Connection>| connection.client.lease_client().grant(whole_seconds(ttl), None).await;
         let granted = self.cluster.request(hedge_delay(ttl), grant).await?.value;
         let lease = Lease { id: granted.id(), ttl: Duration::from_secs(granted.ttl().unsigned_abs()) };
         self.pool.record_renewal(lease, sent_at);
@@ -57,7 +64,8 @@ impl Leases {
 
     /// Assigns a lease without keys to the claim.
     pub(crate) async fn assign(&self, claim: &Claim, may_reuse: bool) -> Result<(Lease, Freshness)> {
-        let (lease, freshness) = match if may_reuse { self.pool.take(claim.ttl) } else { None } {
+        let idle = if may_reuse { self.pool.take(claim.ttl) } else { None };
+        let (lease, freshness) = match idle {
             Some(idle) => (idle, self.pool.freshness(idle)),
             None => (self.grant(claim.ttl).await?, Freshness::New),
         };
@@ -68,8 +76,14 @@ impl Leases {
     /// Keeps a claim's lease for the next claim, or revokes it if a request that is `in_doubt` may still attach a key.
     /// Does nothing if the claim has already returned the lease, since another claim may have it by now.
     pub(crate) fn recycle(&self, claim: &Claim, lease: Lease, in_doubt: bool) {
-        if self.pool.unassign(lease.id, claim.owner) {
-            if in_doubt { self.revoke_in_background(lease.id) } else { self.keep(lease) }
+        let was_assigned = self.pool.unassign(lease.id, claim.owner);
+        if !was_assigned {
+            return;
+        }
+        if in_doubt {
+            self.revoke_in_background(lease.id);
+        } else {
+            self.keep(lease);
         }
     }
 
@@ -84,10 +98,14 @@ impl Leases {
     /// are many tombstones, and a lease for each would add to the load.
     pub(crate) async fn tombstone_lease(&self) -> Result<Lease> {
         let mut current = self.for_tombstones.lock().await;
-        match *current {
-            Some(lease) if self.pool.remaining(lease) >= MIN_TOMBSTONE_TTL => Ok(lease),
-            _ => Ok(*current.insert(self.grant(MIN_TOMBSTONE_TTL * 2).await?)),
+        if let Some(lease) = *current
+            && self.pool.remaining(lease) >= MIN_TOMBSTONE_TTL
+        {
+            return Ok(lease);
         }
+        let lease = self.grant(MIN_TOMBSTONE_TTL * 2).await?;
+        *current = Some(lease);
+        Ok(lease)
     }
 
     pub(crate) async fn discard_tombstone_lease(&self) {
@@ -96,11 +114,11 @@ impl Leases {
 
     /// Renews the leases of claims with this TTL, and executes a transaction concurrently.
     ///
-    /// Both go to the same member. One that does not know yet that it is partitioned still renews leases, which proves
-    /// nothing, but no transaction succeeds there.
+    /// Both requests go to the same member, so that the transaction confirms the renewal: a member that has not yet
+    /// noticed that it is partitioned still renews leases, but no transaction succeeds there.
     pub(crate) async fn renew_and_transact(&self, ttl: Duration, leases: &[Lease], txn: Txn) -> Result<Renewal> {
         let attempts = AtomicUsize::new(0);
-        let response = self.cluster.request(hedge_delay(ttl), async |connection| {
+        let request = self.cluster.request(hedge_delay(ttl), async |connection| {
             attempts.fetch_add(1, Ordering::Relaxed);
             let sent_at = self.pool.clock.now();
             let transaction = send_txn(Arc::clone(&connection), txn.clone());
@@ -111,7 +129,7 @@ impl Leases {
             Ok((renewed, response))
         });
         // The server may have rejected the renewal and still applied the transaction.
-        let (renewed, response) = response.await.map_err(Error::with_possible_effect)?.value;
+        let (renewed, response) = request.await.map_err(Error::with_possible_effect)?.value;
         let was_resent = attempts.into_inner() > 1;
         Ok(Renewal { renewed, response: response.map(|value| Response { value, was_resent }) })
     }
@@ -137,22 +155,27 @@ impl Leases {
 
     /// Revokes the idle leases.
     pub(crate) async fn close(&self) {
-        self.pool.take_all().into_iter().for_each(|lease| self.revoke_in_background(lease.id));
+        for lease in self.pool.take_all() {
+            self.revoke_in_background(lease.id);
+        }
         self.revocations.close();
         let _ = timeout(CLOSE_TIMEOUT, self.revocations.wait()).await;
     }
 }
 
 /// Returns a lease and its remaining time, unless it has expired.
-pub(crate) async fn time_to_live(cluster: &Cluster, id: i64) -> Result<Option<(Lease, Duration)>> {
-    let read = async |to: Arc<Connection>| to.client.lease_client().time_to_live(id, None).await;
+pub(crate) async fn time_to_live(cluster: &Cluster, id: i64) -> Result<Option<LiveLease>> {
+    let read = async |connection: Arc<Connection>| connection.client.lease_client().time_to_live(id, None).await;
     let response = cluster.request(HEDGE_DELAY, read).await?.value;
     let lease = Lease { id, ttl: Duration::from_secs(response.granted_ttl().unsigned_abs()) };
-    Ok(u64::try_from(response.ttl()).ok().map(|seconds| (lease, Duration::from_secs(seconds))))
+    // The server reports a negative TTL for an expired lease.
+    let Ok(seconds) = u64::try_from(response.ttl()) else { return Ok(None) };
+    Ok(Some(LiveLease { lease, remaining: Duration::from_secs(seconds) }))
 }
 
 /// Revokes a lease, unless it has already expired.
 pub(crate) async fn revoke(cluster: &Cluster, id: i64, hedge_delay: Duration) -> Result<()> {
-    let revoke = async |to: Arc<Connection>| none_if_lease_not_found(to.client.lease_client().revoke(id).await);
+    let revoke =
+        async |connection: Arc<Connection>| none_if_lease_not_found(connection.client.lease_client().revoke(id).await);
     cluster.request(hedge_delay, revoke).await.map(drop)
 }

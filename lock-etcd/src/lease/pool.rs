@@ -12,9 +12,12 @@ use crate::cluster::hedge_delay;
 /// cannot renew a lease for 6 s, it responds to all pending keep-alives with the remaining TTL, like a renewal.
 const STALE_KEEP_ALIVE: Duration = Duration::from_secs(5);
 
-/// The most unused leases. etcd revokes only 1,000 expired leases per second, so many more would delay the expiry of
-/// other clients' leases.
+/// The maximum number of unused leases. etcd revokes only 1,000 expired leases per second, so many more would delay the
+/// expiry of other clients' leases.
 const MAX_IDLE: usize = 1024;
+
+/// The smallest number of records that is worth pruning again.
+const MIN_PRUNE_AT: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lease {
@@ -27,7 +30,7 @@ pub(crate) struct Lease {
 pub(crate) enum Freshness {
     /// The lease was granted during this call, and has its full TTL.
     New,
-    /// So little of the TTL has passed that a renewal is not worthwhile.
+    /// At most a twentieth of the TTL has passed, so a renewal is not worthwhile.
     Recent,
     NeedsRenewal,
     /// A renewal does not help: the server may confirm it, and still revoke a lease that it has just found expired.
@@ -65,9 +68,13 @@ impl LeasePool {
     pub(super) fn take(&self, ttl: Duration) -> Option<Lease> {
         let mut table = lock(&self.table);
         let now = self.clock.now();
-        let is_fresh = |it: &Record| it.valid_until.since(now) > hedge_delay(ttl) && it.pending_since.is_none();
-        let has_ttl = |lease: &Lease| lease.ttl.as_secs().cast_signed() == whole_seconds(ttl);
-        let is_usable = |lease: &Lease| has_ttl(lease) && table.records.get(&lease.id).is_some_and(is_fresh);
+        let is_usable = |lease: &Lease| {
+            if lease.ttl.as_secs().cast_signed() != whole_seconds(ttl) {
+                return false;
+            }
+            let Some(record) = table.records.get(&lease.id) else { return false };
+            record.valid_until.since(now) > hedge_delay(ttl) && record.pending_since.is_none()
+        };
         let position = table.idle.iter().rposition(is_usable)?;
         table.idle.remove(position)
     }
@@ -76,8 +83,12 @@ impl LeasePool {
     pub(super) fn put(&self, lease: Lease) -> Option<Lease> {
         let mut table = lock(&self.table);
         table.idle.push_back(lease);
-        let oldest = if table.idle.len() > MAX_IDLE { table.idle.pop_front() } else { None };
-        oldest.filter(|it| table.records.remove(&it.id).is_some_and(|record| record.valid_until > self.clock.now()))
+        if table.idle.len() <= MAX_IDLE {
+            return None;
+        }
+        let oldest = table.idle.pop_front()?;
+        let record = table.records.remove(&oldest.id)?;
+        if record.valid_until > self.clock.now() { Some(oldest) } else { None }
     }
 
     pub(crate) fn assign(&self, lease: Lease, owner: OwnerId) {
@@ -91,7 +102,13 @@ impl LeasePool {
 
     /// Returns `false`, with no effect, if the lease does not belong to this claim.
     pub(crate) fn unassign(&self, id: i64, owner: OwnerId) -> bool {
-        lock(&self.table).records.get_mut(&id).is_some_and(|record| record.owner.take_if(|it| *it == owner).is_some())
+        match lock(&self.table).records.get_mut(&id) {
+            Some(record) if record.owner == Some(owner) => {
+                record.owner = None;
+                true
+            }
+            _ => false,
+        }
     }
 
     pub(super) fn take_all(&self) -> VecDeque<Lease> {
@@ -102,7 +119,10 @@ impl LeasePool {
 
     /// Returns how long a lease will certainly last.
     pub(crate) fn remaining(&self, lease: Lease) -> Duration {
-        lock(&self.table).records.get(&lease.id).map_or(Duration::ZERO, |it| it.valid_until.since(self.clock.now()))
+        match lock(&self.table).records.get(&lease.id) {
+            Some(record) => record.valid_until.since(self.clock.now()),
+            None => Duration::ZERO,
+        }
     }
 
     pub(crate) fn freshness(&self, lease: Lease) -> Freshness {
@@ -144,13 +164,14 @@ impl Table {
     fn prune(&mut self, now: BootTime) {
         self.records.retain(|_, record| record.valid_until > now);
         self.idle.retain(|lease| self.records.contains_key(&lease.id));
-        self.prune_at = (self.records.len() * 2).max(64);
+        self.prune_at = (self.records.len() * 2).max(MIN_PRUNE_AT);
     }
 }
 
 /// Rounds a TTL up to whole seconds, as the server requires.
 pub(super) fn whole_seconds(ttl: Duration) -> i64 {
-    i64::try_from(ttl.as_secs().saturating_add(u64::from(ttl.subsec_nanos() > 0))).unwrap_or(i64::MAX)
+    let seconds = if ttl.subsec_nanos() == 0 { ttl.as_secs() } else { ttl.as_secs().saturating_add(1) };
+    i64::try_from(seconds).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]
@@ -179,11 +200,12 @@ mod tests {
     fn a_full_pool_returns_its_oldest_lease_for_revocation() {
         let pool = LeasePool::new();
         let lease = |id: usize| Lease { id: id.try_into().unwrap(), ttl: Duration::from_secs(3600) };
-        let surplus = (0..MAX_IDLE + 2).filter_map(|id| {
+        let mut surplus = Vec::new();
+        for id in 0..MAX_IDLE + 2 {
             pool.record_renewal(lease(id), pool.clock.now());
-            pool.put(lease(id))
-        });
-        assert_eq!(Vec::from_iter(surplus), [lease(0), lease(1)]);
+            surplus.extend(pool.put(lease(id)));
+        }
+        assert_eq!(surplus, [lease(0), lease(1)]);
         assert_eq!(pool.take_all().len(), MAX_IDLE);
     }
 

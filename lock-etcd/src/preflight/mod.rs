@@ -49,9 +49,12 @@ async fn single_member(cluster: &Cluster) -> Option<Finding> {
     }
     let request =
         cluster.request(HEDGE_DELAY, async |connection| connection.client.cluster_client().member_list().await);
-    let members = request.await.ok()?.value;
+    let response = request.await.ok()?.value;
+    if response.members().len() != 1 {
+        return None;
+    }
     let note = Finding::note("members", "the server lists one member", "locks and fencing tokens are not replicated");
-    (members.members().len() == 1).then(|| note.with_possible_weakness(Weakness::SingleServer))
+    Some(note.with_possible_weakness(Weakness::SingleServer))
 }
 
 pub(crate) async fn preflight(backend: &dyn Backend, store: &Store) -> Vec<Finding> {
@@ -86,24 +89,31 @@ async fn trial(backend: &dyn Backend, store: &Store) -> Vec<Finding> {
     }
     report_progress();
 
-    let risk = "waiters poll, and a force-released holder keeps running until its next extension";
-    let remedy = "connect to the members directly, or let the proxy forward gRPC streams";
-    let warning = |found: &str| Finding::warning("watch", found, risk, remedy);
     let watch = match watched {
-        Ok(Ok(mut watched)) => match timeout(limit, watched.has_occurred()).await {
-            Ok(true) => Finding::good("watch", "a watch reported the release of a lock"),
-            Ok(false) => Finding::note("watch", "the watch was interrupted", "event delivery was not checked"),
-            Err(_) => warning("a watch did not report the release of a lock"),
-        },
-        Ok(Err(error)) => warning(&error.to_string()),
-        Err(_) => warning("the server did not confirm a watch"),
+        Ok(Ok(watched)) => check_release_event(watched, limit).await,
+        Ok(Err(error)) => watch_warning(&error.to_string()),
+        Err(_elapsed) => watch_warning("the server did not confirm a watch"),
     };
     vec![Finding::good("rights", "a lock was acquired, extended and released"), watch]
 }
 
+async fn check_release_event(mut watched: WatchedKey, limit: Duration) -> Finding {
+    match timeout(limit, watched.has_occurred()).await {
+        Ok(true) => Finding::good("watch", "a watch reported the release of a lock"),
+        Ok(false) => Finding::note("watch", "the watch was interrupted", "event delivery was not checked"),
+        Err(_elapsed) => watch_warning("a watch did not report the release of a lock"),
+    }
+}
+
+fn watch_warning(found: &str) -> Finding {
+    let risk = "waiters poll, and a force-released holder keeps running until its next extension";
+    let remedy = "connect to the members directly, or let the proxy forward gRPC streams";
+    Finding::warning("watch", found, risk, remedy)
+}
+
 async fn create_watch(connection: &Connection, key: &str) -> Result<WatchedKey> {
     match connection.watches.watch(key).await {
-        // An existing stream may have an expired auth token.
+        // An existing stream may have an expired auth token. The retry gets a new stream.
         Err(_) => connection.watches.watch(key).await,
         watched => watched,
     }
@@ -139,6 +149,7 @@ async fn history(store: &Store) -> Finding {
         Ok(response) => response.header().map_or(0, etcd_client::ResponseHeader::revision),
         Err(error) => return Finding::refused("rights", error, ""),
     };
+    // A read at the first revision fails once the history has been compacted.
     if revision <= LONG_HISTORY || store.get(&key, &count.with_revision(1)).await.is_err() {
         return Finding::good("history", "the revision history is short or has been compacted");
     }

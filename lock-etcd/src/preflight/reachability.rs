@@ -9,42 +9,55 @@ use tokio::time::{sleep, timeout};
 
 use crate::cluster::{Cluster, HEDGE_DELAY, Member, cluster_error};
 use crate::connection::{Auth, Connection};
-use crate::error::{is_from_learner, message, needs_auth_token};
+use crate::error::{ClientResult, is_from_learner, message, needs_auth_token};
 
 /// What a reachable member reports.
 struct Report {
     cluster_id: Option<u64>,
     auth: Auth,
-    /// Some versions allow this request only to root.
-    status: Result<StatusResponse, String>,
+    status: Status,
+}
+
+/// The result of a status request. Some versions allow this request only to root.
+enum Status {
+    Known(StatusResponse),
+    Unknown { reason: String },
 }
 
 /// Checks all members concurrently, and prefers the leader from then on. The user must be allowed to read `key`.
 pub(crate) async fn check(cluster: &Cluster, key: &str) -> Vec<Finding> {
+    // Has one permit for each member that has responded.
     let responded = Semaphore::new(0);
-    let majority = cluster.members.len() as u32 / 2 + 1;
-    let reports = join_all(cluster.members.iter().map(async |member| {
-        let others = async {
-            let _ = responded.acquire_many(majority).await;
-            sleep(HEDGE_DELAY).await;
-            if cluster.dialer.tokens.wait_for_separate_tokens().await {
-                sleep(HEDGE_DELAY).await;
-            }
-        };
+    let probes = cluster.members.iter().map(async |member| {
         let report = tokio::select! {
             report = probe(member, key, cluster.dialer.timeouts.request()) => report,
             // An unresponsive member must not delay every connect.
-            () = others => Err(Error::new(ErrorKind::Unavailable, "no response, although a majority responded")),
+            () = shortly_after_majority(cluster, &responded) => {
+                Err(Error::new(ErrorKind::Unavailable, "no response, although a majority responded"))
+            }
         };
-        responded.add_permits(usize::from(report.is_ok()));
-        (member, report)
-    }))
-    .await;
+        if report.is_ok() {
+            responded.add_permits(1);
+        }
+        report
+    });
+    let reports = join_all(probes).await;
     // Followers forward requests to the leader.
-    if let Some(leader) = reports.iter().position(|(_, report)| report.as_ref().is_ok_and(Report::is_leader)) {
+    if let Some(leader) = reports.iter().position(|report| report.as_ref().is_ok_and(Report::is_leader)) {
         cluster.prefer(leader);
     }
-    findings(&reports)
+    findings(&cluster.members, &reports)
+}
+
+/// Waits until a majority of the members has responded, and the others have had some more time.
+async fn shortly_after_majority(cluster: &Cluster, responded: &Semaphore) {
+    let majority = cluster.members.len() as u32 / 2 + 1;
+    let _ = responded.acquire_many(majority).await;
+    sleep(HEDGE_DELAY).await;
+    let needed_separate_tokens = cluster.dialer.tokens.wait_for_separate_tokens().await;
+    if needed_separate_tokens {
+        sleep(HEDGE_DELAY).await;
+    }
 }
 
 async fn probe(member: &Member, key: &str, request_timeout: Duration) -> Result<Report> {
@@ -62,59 +75,66 @@ async fn probe(member: &Member, key: &str, request_timeout: Duration) -> Result<
     timeout(request_timeout, report).await.unwrap_or_else(unresponsive)
 }
 
+impl Status {
+    /// Fails only if the request needs a new auth token. Any other error leaves the status unknown.
+    async fn read(connection: &Connection) -> ClientResult<Self> {
+        match connection.client.maintenance_client().status().await {
+            Ok(status) => Ok(Self::Known(status)),
+            Err(error) if needs_auth_token(&error) && connection.auth() != Auth::NoCredentials => Err(error),
+            Err(error) => Ok(Self::Unknown { reason: message(&error) }),
+        }
+    }
+}
+
 impl Report {
     async fn read(connection: &Connection, key: &str) -> Result<Self> {
-        // A failure is not fatal, unless a new auth token is needed and cannot be obtained.
-        let status = connection.request(|| async {
-            match connection.client.maintenance_client().status().await {
-                Err(error) if !needs_auth_token(&error) || connection.auth() == Auth::NoCredentials => {
-                    Ok(Err(message(&error)))
-                }
-                status => status.map(Ok),
-            }
-        });
-        let status = status.await?;
+        let status = connection.request(|| Status::read(connection)).await?;
         let cluster_id = match &status {
-            Ok(status) => status.header().map(ResponseHeader::cluster_id),
-            Err(_) => {
-                let local = || async {
+            Status::Known(status) => status.header().map(ResponseHeader::cluster_id),
+            Status::Unknown { .. } => {
+                let local_read = || async {
                     connection.client.kv_client().get(key, Some(GetOptions::new().with_serializable())).await
                 };
-                connection.request(local).await?.header().map(ResponseHeader::cluster_id)
+                connection.request(local_read).await?.header().map(ResponseHeader::cluster_id)
             }
         };
         Ok(Self { cluster_id, auth: connection.auth(), status })
     }
 
     fn is_leader(&self) -> bool {
-        self.status.as_ref().is_ok_and(|status| status.header().map(ResponseHeader::member_id) == Some(status.leader()))
+        let Status::Known(status) = &self.status else { return false };
+        status.header().is_some_and(|header| header.member_id() == status.leader())
+    }
+
+    fn version(&self) -> Option<&str> {
+        let Status::Known(status) = &self.status else { return None };
+        Some(status.version())
     }
 }
 
 /// Checks reachability, cluster identity, authentication and versions.
-fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
-    let reachable = Vec::from_iter(reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().ok()?))));
-    let unreachable = reports.iter().filter_map(|(member, report)| Some((member, report.as_ref().err()?)));
-    let Some((first, report)) = reachable.first() else {
-        let error = cluster_error(unreachable.map(|(member, error)| member.add_address(error.clone())).collect());
-        return vec![Finding::refused("connection", error, "")];
-    };
-    if let Some((other, _)) = reachable.iter().find(|(_, other)| other.cluster_id != report.cluster_id) {
-        let pair = format!("{} and {}", first.address, other.address);
-        let message = format!("{pair} belong to different clusters, which breaks mutual exclusion");
-        let error = Error::new(ErrorKind::InvalidConfig, message);
-        return vec![Finding::refused("connection", error, "list only members of one cluster")];
-    }
-    let mut findings = Vec::from_iter(unreachable.map(|(member, error)| {
-        if is_from_learner(error) {
-            let found = format!("{} is a learner", member.address);
-            return Finding::note("connection", found, "requests go to the other members until it is promoted");
+fn findings(members: &[Member], reports: &[Result<Report>]) -> Vec<Finding> {
+    let mut reachable = Vec::new();
+    let mut unreachable = Vec::new();
+    for (member, report) in members.iter().zip(reports) {
+        match report {
+            Ok(report) => reachable.push((member, report)),
+            Err(error) => unreachable.push((member, error)),
         }
-        let found = format!("{} is unavailable: {error}", member.address);
-        let risk = "locks are available only while the cluster has a quorum";
-        Finding::warning("connection", found, risk, "restore the member, or the connection to it")
-    }));
-    if findings.is_empty() {
+    }
+
+    let Some((first, first_report)) = reachable.first() else {
+        let errors = unreachable.into_iter().map(|(member, error)| member.add_address(error.clone()));
+        return vec![Finding::refused("connection", cluster_error(errors.collect()), "")];
+    };
+    for (member, report) in &reachable {
+        if report.cluster_id != first_report.cluster_id {
+            return vec![different_clusters(first, member)];
+        }
+    }
+
+    let mut findings = Vec::from_iter(unreachable.iter().map(|(member, error)| unavailable_member(member, error)));
+    if unreachable.is_empty() {
         findings.push(match reachable.len() {
             1 => Finding::good("connection", "the member is reachable"),
             count => Finding::good("connection", format!("all {count} members are reachable")),
@@ -124,13 +144,36 @@ fn findings(reports: &[(&Member, Result<Report>)]) -> Vec<Finding> {
         let found = "the cluster has authentication disabled";
         findings.push(Finding::note("authentication", found, "the credentials are not checked until it is enabled"));
     }
-    let versions = reachable.iter().filter_map(|(_, report)| Some(report.status.as_ref().ok()?.version()));
-    findings.extend(versions.min_by_key(|version| parse_version(version)).map(check_version));
-    findings.extend(reachable.iter().find_map(|(member, report)| {
-        let found = format!("cannot read the status of {}: {}", member.address, report.status.as_ref().err()?);
-        Some(Finding::note("version", found, "its version was not checked; some versions report it only to root"))
-    }));
+
+    let versions = reachable.iter().filter_map(|(_, report)| report.version());
+    if let Some(oldest) = versions.min_by_key(|version| parse_version(version)) {
+        findings.push(check_version(oldest));
+    }
+    findings.extend(reachable.iter().find_map(|(member, report)| unknown_version(member, report)));
     findings
+}
+
+fn different_clusters(first: &Member, other: &Member) -> Finding {
+    let pair = format!("{} and {}", first.address, other.address);
+    let message = format!("{pair} belong to different clusters, which breaks mutual exclusion");
+    let error = Error::new(ErrorKind::InvalidConfig, message);
+    Finding::refused("connection", error, "list only members of one cluster")
+}
+
+fn unavailable_member(member: &Member, error: &Error) -> Finding {
+    if is_from_learner(error) {
+        let found = format!("{} is a learner", member.address);
+        return Finding::note("connection", found, "requests go to the other members until it is promoted");
+    }
+    let found = format!("{} is unavailable: {error}", member.address);
+    let risk = "locks are available only while the cluster has a quorum";
+    Finding::warning("connection", found, risk, "restore the member, or the connection to it")
+}
+
+fn unknown_version(member: &Member, report: &Report) -> Option<Finding> {
+    let Status::Unknown { reason } = &report.status else { return None };
+    let found = format!("cannot read the status of {}: {reason}", member.address);
+    Some(Finding::note("version", found, "its version was not checked; some versions report it only to root"))
 }
 
 fn check_version(oldest: &str) -> Finding {
@@ -148,8 +191,10 @@ fn check_version(oldest: &str) -> Finding {
 
 fn parse_version(version: &str) -> (u32, u32, u32) {
     let mut numbers = version.split(['.', '-', '+']).map(|number| number.parse().unwrap_or(0));
-    let mut next = || numbers.next().unwrap_or(0);
-    (next(), next(), next())
+    let major = numbers.next().unwrap_or(0);
+    let minor = numbers.next().unwrap_or(0);
+    let patch = numbers.next().unwrap_or(0);
+    (major, minor, patch)
 }
 
 #[cfg(test)]

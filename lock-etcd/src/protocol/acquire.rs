@@ -1,5 +1,5 @@
 //! Acquires a lock: puts the claim's key into the queue, and checks whether a conflicting key is ahead of it.
-use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, PutOptions, ResponseHeader, Txn, TxnOp};
+use etcd_client::{Compare, CompareOp, GetOptions, PutOptions, ResponseHeader, Txn, TxnOp};
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, FencingToken, Grant, Mode, Result};
 
 use super::{ClaimState, MAX_TRIES, grant_time, release};
@@ -25,18 +25,39 @@ struct Acquire<'a> {
     may_have_put: bool,
 }
 
+/// How up to date a read has to be.
+#[derive(Clone, Copy)]
+enum Consistency {
+    /// A quorum confirms the response.
+    Linearizable,
+    /// The member responds from its own state, without a round trip to the others.
+    Serializable,
+}
+
+/// When a claim's key may be put into the queue.
+#[derive(Clone, Copy)]
+enum PutCondition {
+    /// Even if the queue has other claims.
+    Always,
+    /// Only if no key was created after this revision, at which the queue had no claims. It may have had other data.
+    NoKeyAfter(i64),
+}
+
 impl Acquire<'_> {
     async fn run(&mut self) -> Result<Attempt> {
         let mut known = ClaimState::of(self.claim);
         let is_waiting = known.is_some() && self.claim.token.is_none() && !self.claim.unsure;
         for tries in 0..MAX_TRIES {
-            if known.is_none() && (self.claim.unsure || tries > 0) {
+            let is_first_try = tries == 0;
+            let may_have_key = self.claim.unsure || !is_first_try;
+            if known.is_none() && may_have_key {
                 known = ClaimState::recover(self.store, self.leases, self.claim).await?;
             }
             self.in_doubt |= known.is_some_and(|state| state.in_doubt);
             let attempt = match known.take() {
-                Some(state) => self.recheck(state, is_waiting && tries == 0).await?,
-                None => self.enqueue(tries == 0).await?,
+                Some(state) if is_waiting && is_first_try => self.recheck(state, Consistency::Serializable).await?,
+                Some(state) => self.recheck(state, Consistency::Linearizable).await?,
+                None => self.enqueue(is_first_try).await?,
             };
             if let Some(attempt) = attempt {
                 return Ok(attempt);
@@ -45,23 +66,27 @@ impl Acquire<'_> {
         Err(Error::new(ErrorKind::Unavailable, "the lock's keys or lease changed during every attempt to acquire it"))
     }
 
-    /// Checks the position of a claim that already has a key. Returns `None` if the key is missing. If the read
-    /// `may_be_local`, the member can respond without a quorum.
-    async fn recheck(&self, state: ClaimState, may_be_local: bool) -> Result<Option<Attempt>> {
+    /// Checks the position of a claim that already has a key. Returns `None` if the key is missing.
+    async fn recheck(&self, mut state: ClaimState, at_least: Consistency) -> Result<Option<Attempt>> {
         let Self { store, leases, claim, .. } = *self;
-        let may_have_expired = leases.pool.freshness(state.lease) == Freshness::MaybeExpired;
-        let state = if may_have_expired { state.replace_lease(store, leases, claim).await? } else { Some(state) };
-        let Some(state) = state else { return Ok(None) };
+        if leases.pool.freshness(state.lease) == Freshness::MaybeExpired {
+            let Some(replaced) = state.replace_lease(store, leases, claim).await? else { return Ok(None) };
+            state = replaced;
+        }
+
         let freshness = leases.pool.freshness(state.lease);
         // A claim that is first stays first, so a member's own state can prove it. A force-release that the member has
         // not applied yet acts like one just after the grant. Only a renewal needs the confirmation of a quorum.
-        let is_local = may_be_local && freshness == Freshness::Recent;
-        let txn = recheck_txn(&store.keys, claim, state.created, is_local);
+        let consistency = if freshness == Freshness::Recent { at_least } else { Consistency::Linearizable };
+        let txn = recheck_txn(&store.keys, claim, state.created, consistency);
         let Some(response) = self.transact(state.lease, freshness, txn).await? else { return Ok(None) };
         let reads = reads(&response.value);
         let [own, ahead] = &reads[..] else { return Err(unexpected(&reads)) };
-        let is_unchanged = |own: &&KeyValue| own.lease() == state.lease.id && own.create_revision() == state.created;
-        let Some(own) = own.kvs().first().filter(is_unchanged) else { return Ok(None) };
+        let Some(own) = own.kvs().first() else { return Ok(None) };
+        if own.lease() != state.lease.id || own.create_revision() != state.created {
+            return Ok(None);
+        }
+
         let attempt = self.decide(Ahead::parse(&store.keys, claim, ahead), state, freshness).await?;
         if matches!(attempt, Attempt::Granted(_)) {
             grant_time::update(store, claim, own);
@@ -74,27 +99,32 @@ impl Acquire<'_> {
     async fn enqueue(&mut self, may_reuse_lease: bool) -> Result<Option<Attempt>> {
         let Self { store, leases, claim, .. } = *self;
         let (lease, mut freshness) = leases.assign(claim, may_reuse_lease).await?;
-        // The last revision at which the queue is known to have had no claims, whatever other data it had. `None` puts
-        // the key behind any others.
-        let mut empty_at = (!claim.may_queue).then_some(0);
+        let mut condition = if claim.may_queue { PutCondition::Always } else { PutCondition::NoKeyAfter(0) };
         loop {
-            let response = self.transact(lease, freshness, put_txn(&store.keys, claim, lease, empty_at)).await?;
+            let response = self.transact(lease, freshness, put_txn(&store.keys, claim, lease, condition)).await?;
             self.may_have_put = true;
             let Some(response) = response else { return Ok(None) };
             self.in_doubt |= response.was_resent;
             let in_doubt = self.in_doubt;
             let reads = reads(&response.value);
+
             if response.value.succeeded() {
                 let created = response.value.header().map_or(0, ResponseHeader::revision);
-                // The transaction reads nothing if its condition rules out other claims.
-                let ahead = reads.first().map_or(Ahead::NoConflict, |read| Ahead::parse(&store.keys, claim, read));
+                let ahead = match reads.first() {
+                    Some(read) => Ahead::parse(&store.keys, claim, read),
+                    // The transaction reads nothing if its condition rules out other claims.
+                    None => Ahead::NoConflict,
+                };
                 return self.decide(ahead, ClaimState { lease, created, in_doubt }, freshness).await.map(Some);
             }
+
+            // The key was not put. The reads show which condition has failed.
             let [tombstone, own, ahead] = &reads[..] else { return Err(unexpected(&reads)) };
             if let Some(own) = own.kvs().first() {
                 if own.lease() == lease.id {
                     // The request was resent, and its first copy has put the key.
-                    return self.recheck(ClaimState { lease, created: own.create_revision(), in_doubt }, false).await;
+                    let state = ClaimState { lease, created: own.create_revision(), in_doubt };
+                    return self.recheck(state, Consistency::Linearizable).await;
                 }
                 leases.recycle(claim, lease, in_doubt);
                 return Ok(None);
@@ -104,15 +134,19 @@ impl Acquire<'_> {
                 let message = "the claim was already released; use a new owner ID to acquire the lock again";
                 return Err(Error::new(ErrorKind::Unexpected, message));
             }
-            match Ahead::parse(&store.keys, claim, ahead) {
+
+            condition = match Ahead::parse(&store.keys, claim, ahead) {
                 Ahead::Conflict(_) => return self.withdraw_without_key(lease).await.map(Some),
                 // A condition on the queue could fail again and again while other readers arrive.
-                Ahead::NoConflict if claim.mode == Mode::Shared => empty_at = None,
-                Ahead::NoConflict | Ahead::OtherData => match queue::read(store, &claim.name).await? {
-                    (claims, revision) if claims.is_empty() => empty_at = Some(revision),
-                    _ => return self.withdraw_without_key(lease).await.map(Some),
-                },
-            }
+                Ahead::NoConflict if claim.mode == Mode::Shared => PutCondition::Always,
+                Ahead::NoConflict | Ahead::OtherData => {
+                    let snapshot = queue::read(store, &claim.name).await?;
+                    if !snapshot.entries.is_empty() {
+                        return self.withdraw_without_key(lease).await.map(Some);
+                    }
+                    PutCondition::NoKeyAfter(snapshot.revision)
+                }
+            };
             freshness = leases.pool.freshness(lease);
         }
     }
@@ -136,13 +170,14 @@ impl Acquire<'_> {
             Ahead::NoConflict => None,
             Ahead::Conflict(predecessor) => Some(predecessor),
             Ahead::OtherData => {
-                let (mut entries, _) = queue::read(store, &claim.name).await?;
+                let mut entries = queue::read(store, &claim.name).await?.entries;
                 let Some(position) = entries.iter().position(|entry| entry.revision == state.created) else {
                     return Err(Error::new(ErrorKind::Unavailable, "the claim's key was deleted during the acquire"));
                 };
                 Predecessor::among(entries.drain(..position).rev(), claim.mode)
             }
         };
+
         if predecessor.is_none() {
             let token = FencingToken::new(state.created.unsigned_abs())?;
             token.check_rise(claim.above)?;
@@ -170,28 +205,30 @@ impl Acquire<'_> {
     }
 }
 
-/// Reads the claim's key, which was `created` at this revision, and what is [`Ahead`] of it. If it `is_local`, the
-/// member responds without a round trip to the others.
-fn recheck_txn(keys: &Keys, claim: &Claim, created: i64, is_local: bool) -> Txn {
-    let read = |key: String, options: GetOptions| {
-        TxnOp::get(key, Some(if is_local { options.with_serializable() } else { options }))
+/// Reads the claim's key, which was `created` at this revision, and what is [`Ahead`] of it.
+fn recheck_txn(keys: &Keys, claim: &Claim, created: i64, consistency: Consistency) -> Txn {
+    let read = |key: String, options: GetOptions| match consistency {
+        Consistency::Linearizable => TxnOp::get(key, Some(options)),
+        Consistency::Serializable => TxnOp::get(key, Some(options.with_serializable())),
     };
     let ahead = Ahead::options(claim).with_max_create_revision(created - 1);
     Txn::new().and_then([read(keys.claim(claim), GetOptions::new()), read(keys.queue(&claim.name), ahead)])
 }
 
-/// Puts the claim's key at the end of the queue, and reads what is [`Ahead`] of it. With `empty_at`, it does so only if
-/// no key is newer. If it does not, it reads the claim's tombstone, its key, and the end of the queue.
-fn put_txn(keys: &Keys, claim: &Claim, lease: Lease, empty_at: Option<i64>) -> Txn {
+/// Puts the claim's key at the end of the queue, and reads what is [`Ahead`] of it. If the key cannot be put, the
+/// transaction instead reads the claim's tombstone, the claim's key, and the end of the queue.
+fn put_txn(keys: &Keys, claim: &Claim, lease: Lease, condition: PutCondition) -> Txn {
     let key = keys.claim(claim);
     let tombstone = keys.tombstone(claim.owner);
     let is_absent = |key: &str| Compare::create_revision(key, CompareOp::Equal, 0);
     let put = TxnOp::put(&*key, value(claim), Some(PutOptions::new().with_lease(lease.id)));
     let ahead = TxnOp::get(keys.queue(&claim.name), Some(Ahead::options(claim)));
-    let txn = match empty_at {
-        None => Txn::new().when([is_absent(&key), is_absent(&tombstone)]).and_then([ahead.clone(), put]),
+    let txn = match condition {
+        PutCondition::Always => {
+            Txn::new().when([is_absent(&key), is_absent(&tombstone)]).and_then([ahead.clone(), put])
+        }
         // It is faster to compare all keys than to read the last one, and that is enough for a free lock.
-        Some(empty_at) => {
+        PutCondition::NoKeyAfter(empty_at) => {
             let none_newer = Compare::create_revision(keys.queue(&claim.name), CompareOp::Less, empty_at + 1);
             Txn::new().when([is_absent(&tombstone), none_newer.with_prefix()]).and_then([put])
         }

@@ -53,8 +53,11 @@ impl ConcurrencyLimit {
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
         let is_slow = self.started_at.elapsed() >= SLOW;
-        let next = |count: u32| Some(if is_slow { MAX_CONCURRENT.min(count * 2) } else { 1.max(count - 1) });
-        // This cannot fail, since `next` always returns a value.
-        let _ = self.limit.permits_per_acquire.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let adjust = |count: u32| {
+            let adjusted = if is_slow { count * 2 } else { count - 1 };
+            Some(adjusted.clamp(1, MAX_CONCURRENT))
+        };
+        // This cannot fail, since `adjust` always returns a value.
+        let _ = self.limit.permits_per_acquire.fetch_update(Ordering::Relaxed, Ordering::Relaxed, adjust);
     }
 }

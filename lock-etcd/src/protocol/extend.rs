@@ -24,8 +24,13 @@ pub(crate) async fn extend(
             known = state.replace_lease(store, leases, claim).await?;
             continue;
         }
-        let Renewed::Yes(own) = batches.renew(claim.ttl, state.lease, store.keys.claim(claim)).await? else { continue };
-        let Some(own) = own.filter(|own| own.create_revision() == token.as_i64()) else { return Ok(Extension::Lost) };
+
+        let own = match batches.renew(claim.ttl, state.lease, store.keys.claim(claim)).await? {
+            Renewed::Yes(Some(own)) if own.create_revision() == token.as_i64() => own,
+            // The key of this grant was deleted.
+            Renewed::Yes(_) => return Ok(Extension::Lost),
+            Renewed::No => continue,
+        };
         if own.lease() == state.lease.id {
             grant_time::update(store, claim, &own);
             return Ok(Extension::extended_at(state.lease.ttl, state.to_place(None)));

@@ -13,8 +13,8 @@ use tokio::task::yield_now;
 use crate::lease::{Lease, Leases};
 use crate::store::{found_keys, read_keys};
 
-/// The most extensions in a batch. A follower forwards the keep-alives of a stream to the leader one by one, and even
-/// with a distant leader it must respond before the request is resent.
+/// The maximum number of extensions in a batch. A follower forwards the keep-alives of a stream to the leader one by
+/// one, and even with a distant leader it must respond before the request is resent.
 const MAX_SIZE: usize = 4;
 
 /// What an extension has found.
@@ -26,18 +26,34 @@ pub(super) enum Renewed {
     Yes(Option<KeyValue>),
 }
 
-/// Sends a batch. Its members poll it, so it is cancelled with the last of them.
+/// Sends a batch. The extensions in the batch poll this future, so it is cancelled with the last of them.
 type Request = BoxFuture<'static, Result<Vec<Renewed>>>;
 
-/// The lease and the key of each member. It is `None` once the batch was sent.
-type Members = Arc<Mutex<Option<Vec<(Lease, String)>>>>;
+/// One extension: the lease to renew, and the key to read.
+struct Item {
+    lease: Lease,
+    key: String,
+}
 
-/// What the members of a batch have in common: the TTL, and the [timeout](CallScope::min_timeout).
-type Group = (Duration, Duration);
+/// The items of a batch, or `None` once the batch was sent.
+type Items = Arc<Mutex<Option<Vec<Item>>>>;
+
+struct Batch {
+    items: Items,
+    request: WeakShared<Request>,
+}
+
+/// What the extensions in a batch have in common.
+#[derive(PartialEq, Eq, Hash)]
+struct Group {
+    ttl: Duration,
+    /// See [`CallScope::min_timeout`].
+    min_timeout: Duration,
+}
 
 pub(crate) struct ExtensionBatches {
     leases: Arc<Leases>,
-    latest: Mutex<HashMap<Group, (Members, WeakShared<Request>)>>,
+    latest: Mutex<HashMap<Group, Batch>>,
 }
 
 impl ExtensionBatches {
@@ -47,50 +63,62 @@ impl ExtensionBatches {
 
     /// Renews the lease of a claim with this TTL, and reads its key.
     pub(super) async fn renew(&self, ttl: Duration, lease: Lease, key: String) -> Result<Renewed> {
-        let (request, index) = self.join(ttl, (lease, key.clone()));
+        let (request, index) = self.join(ttl, Item { lease, key: key.clone() });
         // The first poll sends the batch, so the other tasks that are ready must run before it.
         yield_now().await;
         match request.await {
             Ok(mut results) => Ok(results.swap_remove(index)),
             Err(error) if error.kind() == ErrorKind::Unavailable => Err(error),
-            // Another member may have caused the error, for example with a key that the user may no longer read.
-            Err(_) => Ok(Box::pin(send(&self.leases, ttl, vec![(lease, key)])).await?.swap_remove(0)),
+            Err(_) => {
+                // Retry alone: another item may have caused the error, such as a key that the user may no longer read.
+                let mut results = Box::pin(send(&self.leases, ttl, vec![Item { lease, key }])).await?;
+                Ok(results.swap_remove(0))
+            }
         }
     }
 
-    /// Adds a member to the open batch or to a new one. Returns the batch's request, and the member's index.
-    fn join(&self, ttl: Duration, member: (Lease, String)) -> (Shared<Request>, usize) {
-        let group = (ttl, CallScope::min_timeout());
+    /// Adds an item to the open batch or to a new one. Returns the batch's request, and the item's index.
+    fn join(&self, ttl: Duration, item: Item) -> (Shared<Request>, usize) {
+        let group = Group { ttl, min_timeout: CallScope::min_timeout() };
         let mut latest = lock(&self.latest);
-        if let Some((members, request)) = latest.get(&group)
-            && let Some(request) = request.upgrade()
-            && let Some(members) = &mut *lock(members)
-            && members.len() < MAX_SIZE
+        if let Some(batch) = latest.get(&group)
+            && let Some(request) = batch.request.upgrade()
+            && let Some(items) = &mut *lock(&batch.items)
+            && items.len() < MAX_SIZE
         {
-            members.push(member);
-            return (request, members.len() - 1);
+            items.push(item);
+            return (request, items.len() - 1);
         }
-        let members = Arc::new(Mutex::new(Some(vec![member])));
-        let request = close_and_send(Arc::clone(&self.leases), ttl, Arc::clone(&members)).boxed().shared();
-        latest.retain(|_, (members, _)| Arc::strong_count(members) > 1);
-        latest.extend(request.downgrade().map(|weak| (group, (members, weak))));
+
+        let items = Arc::new(Mutex::new(Some(vec![item])));
+        let request = close_and_send(Arc::clone(&self.leases), ttl, Arc::clone(&items)).boxed().shared();
+        // Forget the finished batches. Until its end, a request holds a second reference to its items.
+        latest.retain(|_, batch| Arc::strong_count(&batch.items) > 1);
+        if let Some(weak) = request.downgrade() {
+            latest.insert(group, Batch { items, request: weak });
+        }
         (request, 0)
     }
 }
 
-async fn close_and_send(leases: Arc<Leases>, ttl: Duration, members: Members) -> Result<Vec<Renewed>> {
-    let members = lock(&members).take().expect("a batch is sent once");
-    send(&leases, ttl, members).await
+async fn close_and_send(leases: Arc<Leases>, ttl: Duration, items: Items) -> Result<Vec<Renewed>> {
+    let items = lock(&items).take().expect("a batch is sent once");
+    send(&leases, ttl, items).await
 }
 
-/// Returns one result for each member.
-async fn send(leases: &Leases, ttl: Duration, members: Vec<(Lease, String)>) -> Result<Vec<Renewed>> {
-    let (own_leases, keys): (Vec<Lease>, Vec<String>) = members.into_iter().unzip();
+/// Returns one result for each item.
+async fn send(leases: &Leases, ttl: Duration, items: Vec<Item>) -> Result<Vec<Renewed>> {
+    let (own_leases, keys): (Vec<Lease>, Vec<String>) = items.into_iter().map(|item| (item.lease, item.key)).unzip();
     let renewal = leases.renew_and_transact(ttl, &own_leases, read_keys(&keys)).await?;
-    let mut found = renewal.response.map(|response| found_keys(&response.value)).unwrap_or_default().into_iter();
-    let result = |lease: &Lease| match found.next() {
-        Some(key) if renewal.renewed.contains(&lease.id) => Renewed::Yes(key),
-        _ => Renewed::No,
-    };
-    Ok(own_leases.iter().map(result).collect())
+    let Some(response) = renewal.response else { return Ok(vec![Renewed::No; own_leases.len()]) };
+
+    let mut found = found_keys(&response.value).into_iter();
+    let mut results = Vec::with_capacity(own_leases.len());
+    for lease in &own_leases {
+        results.push(match found.next() {
+            Some(key) if renewal.renewed.contains(&lease.id) => Renewed::Yes(key),
+            _ => Renewed::No,
+        });
+    }
+    Ok(results)
 }

@@ -1,4 +1,4 @@
-//! Stores the time of the grant in a key that has waited in the queue, and so has the start of its wait.
+//! Stores the time of the grant in the key of a former waiter, which until then has the time at which the wait began.
 use etcd_client::{Compare, CompareOp, KeyValue, PutOptions, Txn, TxnOp};
 use lock_core::{About, Claim};
 use tokio::time::timeout;
@@ -10,8 +10,9 @@ use crate::store::{Store, send_txn};
 ///
 /// The time is only for display, so the holder does not wait for the write. If that fails, its next extension retries.
 pub(super) fn update(store: &Store, claim: &Claim, own: &KeyValue) {
-    let stored = store.keys.entry(own).and_then(|(_, entry)| entry.about.parse::<About>().ok());
-    if !stored.is_some_and(|stored| stored.is_outdated_by(&claim.about)) {
+    let Some((_, entry)) = store.keys.entry(own) else { return };
+    let Ok(stored) = entry.about.parse::<About>() else { return };
+    if !stored.is_outdated_by(&claim.about) {
         return;
     }
     let Some(connection) = store.cluster.current_connection() else { return };

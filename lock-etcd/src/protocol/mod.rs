@@ -12,7 +12,7 @@ use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
 use lock_core::{Claim, Place, Result};
 
 use crate::cluster::hedge_delay;
-use crate::lease::{Lease, Leases, time_to_live};
+use crate::lease::{Lease, Leases, LiveLease, time_to_live};
 use crate::queue::Predecessor;
 use crate::store::{Store, read_key, reads};
 
@@ -33,7 +33,10 @@ impl ClaimState {
     /// A waiter's place also names its predecessor, which saves its watch a read of the queue.
     fn to_place(self, predecessor: Option<&Predecessor>) -> Place {
         let Self { lease: Lease { id, ttl }, created, in_doubt } = self;
-        let predecessor = predecessor.map(|it| format!(" {} {}", it.owner, it.revision)).unwrap_or_default();
+        let predecessor = match predecessor {
+            Some(Predecessor { owner, revision }) => format!(" {owner} {revision}"),
+            None => String::new(),
+        };
         Place::new(format!("{id:x} {} {created} {in_doubt}{predecessor}", ttl.as_secs()))
     }
 
@@ -57,7 +60,7 @@ impl ClaimState {
     /// Reads the state from the cluster, after a request of the claim got no response.
     async fn recover(store: &Store, leases: &Leases, claim: &Claim) -> Result<Option<Self>> {
         let Some(own) = store.get_one(&store.keys.claim(claim)).await? else { return Ok(None) };
-        let Some((lease, _)) = time_to_live(&store.cluster, own.lease()).await? else { return Ok(None) };
+        let Some(LiveLease { lease, .. }) = time_to_live(&store.cluster, own.lease()).await? else { return Ok(None) };
         leases.pool.assign(lease, claim.owner);
         Ok(Some(Self { lease, created: own.create_revision(), in_doubt: true }))
     }
@@ -73,11 +76,15 @@ impl ClaimState {
             .and_then([TxnOp::put(key.as_str(), "", Some(put))])
             .or_else([read_key(&key)]);
         let Some(response) = store.transact(replace, hedge_delay(claim.ttl)).await? else { return Ok(None) };
+
         // If the request was resent, its first copy may have moved the key.
-        let mut own = reads(&response.value).into_iter().flat_map(|mut own| own.take_kvs());
-        if response.value.succeeded() || own.any(|own| own.lease() == lease.id) {
+        let mut found = reads(&response.value).into_iter().flat_map(|mut read| read.take_kvs());
+        let was_moved = response.value.succeeded() || found.any(|own| own.lease() == lease.id);
+        if was_moved {
             leases.pool.assign(lease, claim.owner);
-            leases.recycle(claim, self.lease, true);
+            // The old lease is never reused, since a request with it may still be in flight.
+            let in_doubt = true;
+            leases.recycle(claim, self.lease, in_doubt);
             return Ok(Some(Self { lease, ..self }));
         }
         leases.keep(lease);

@@ -15,8 +15,9 @@ pub(crate) async fn release(store: &Store, leases: &Leases, claim: &Claim) -> Re
     let in_doubt = claim.unsure || state.is_some_and(|state| state.in_doubt);
     let Response { value: mut was_deleted, was_resent } = delete(store, leases, claim, in_doubt).await?;
     if let Some(ClaimState { lease, .. }) = state {
+        let may_have_deleted_grant = !was_deleted && was_resent && claim.token.is_some();
         // After an earlier release, the lease stays alive for the next claim, and proves nothing about this one.
-        if !was_deleted && was_resent && claim.token.is_some() && leases.pool.is_assigned(lease.id, claim.owner) {
+        if may_have_deleted_grant && leases.pool.is_assigned(lease.id, claim.owner) {
             // If the key is missing while its lease is alive, the first copy of the request has deleted it.
             was_deleted = time_to_live(&store.cluster, lease.id).await?.is_some();
         }
@@ -30,16 +31,22 @@ pub(crate) async fn release(store: &Store, leases: &Leases, claim: &Claim) -> Re
 pub(super) async fn delete(store: &Store, leases: &Leases, claim: &Claim, in_doubt: bool) -> Result<Response<bool>> {
     let key = &*store.keys.claim(claim);
     if !in_doubt {
-        let delete = async |to: Arc<Connection>| Ok(to.client.kv_client().delete(key, None).await?.deleted() > 0);
+        let delete = async |connection: Arc<Connection>| {
+            let response = connection.client.kv_client().delete(key, None).await?;
+            Ok(response.deleted() > 0)
+        };
         return store.cluster.request(hedge_delay(claim.ttl), delete).await;
     }
+
     let with_lease = PutOptions::new().with_lease(leases.tombstone_lease().await?.id);
     let delete = TxnOp::delete(key, Some(DeleteOptions::new().with_prev_key()));
-    let txn = Txn::new().and_then([delete, TxnOp::put(store.keys.tombstone(claim.owner), "", Some(with_lease))]);
+    let put_tombstone = TxnOp::put(store.keys.tombstone(claim.owner), "", Some(with_lease));
+    let txn = Txn::new().and_then([delete, put_tombstone]);
     let Some(response) = store.transact(txn, hedge_delay(claim.ttl)).await? else {
         leases.discard_tombstone_lease().await;
         return Err(Error::new(ErrorKind::Unavailable, "cannot write the release tombstone: its lease has expired"));
     };
+
     let results = response.value.op_responses();
     let Some(TxnOpResponse::Delete(deleted)) = results.first() else { return Err(unexpected(&results)) };
     for own in deleted.prev_kvs() {
