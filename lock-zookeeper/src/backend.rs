@@ -42,7 +42,7 @@ impl Backend for ZooKeeperBackend {
         capabilities.expiry_clock = ExpiryClock::ServerMonotonic;
         // The leader expires sessions once per tick, and learns with the same delay which ones are alive.
         capabilities.expiry_slack = Duration::from_secs(4);
-        // The session timeout is 5/3 of the TTL, and a new leader restarts it.
+        // The session timeout is 5/3 of the TTL, and a new leader restarts it: 2 * 5/3 is 234 % more than the TTL.
         capabilities.expiry_slack_percent = 234;
         capabilities.ttl_per = TtlPer::Session;
         capabilities.ttl_min = Duration::from_secs(2);
@@ -81,7 +81,9 @@ impl Backend for ZooKeeperBackend {
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         let session = self.sessions.any().await?;
-        Ok(inspect::holders(&Queue::new(&session, &self.root, name), 1).await?.pop())
+        let limit = 1;
+        let mut holders = inspect::holders(&Queue::new(&session, &self.root, name), limit).await?;
+        Ok(holders.pop())
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {

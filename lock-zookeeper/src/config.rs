@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use lock_core::internal::excerpt;
-use lock_core::{Address, LockUrl, Password, Result, Tls};
+use lock_core::{Address, LockUrl, Password, Result, Settings, Tls};
 use lock_net::tls_settings;
 
 use crate::connection::tls::check_supported;
@@ -76,32 +76,24 @@ impl ZooKeeperConfig {
             check_supported(&tls)?;
             config = config.with_tls(tls);
         }
-        config = match (settings.login()?, settings.text("sasl")) {
-            (_, Some(other)) if !other.eq_ignore_ascii_case("digest-md5") => {
-                let message = format!(
-                    "invalid SASL mechanism \"{}\": expected digest-md5; Kerberos (GSSAPI) is unsupported",
-                    excerpt(other)
-                );
-                return Err(settings.invalid(message));
-            }
-            (None, Some(_)) => {
+
+        let login = settings.login()?;
+        let uses_sasl = read_sasl(&mut settings)?;
+        config = match login {
+            Some((user, password)) if uses_sasl => config.with_sasl_digest_md5(user, password),
+            Some((user, password)) => config.with_login(user, password),
+            None if uses_sasl => {
                 return Err(settings.invalid("sasl=digest-md5 needs a user and a password, as in user:password@host"));
             }
-            (Some((user, password)), Some(_)) => config.with_sasl_digest_md5(user, password),
-            (Some((user, password)), None) => config.with_login(user, password),
-            (None, None) => config,
-        };
-        config = match settings.text("acl") {
             None => config,
-            Some("open") => config.with_acl(Acl::Open),
-            Some("digest") if config.access.login.is_some() => config.with_acl(Acl::Digest),
-            Some("digest") => {
+        };
+        if let Some(acl) = read_acl(&mut settings)? {
+            if acl == Acl::Digest && config.access.login.is_none() {
                 return Err(settings.invalid("acl=digest needs a user and a password, as in user:password@host"));
             }
-            Some(other) => {
-                return Err(settings.invalid(format!("invalid acl \"{}\": expected open or digest", excerpt(other))));
-            }
-        };
+            config = config.with_acl(acl);
+        }
+
         let path = settings.path().trim_matches('/');
         if !path.is_empty() {
             if path.split('/').any(|node| matches!(node, "" | "." | "..")) {
@@ -109,6 +101,7 @@ impl ZooKeeperConfig {
             }
             config = config.with_root(path);
         }
+
         settings.name_location("the path");
         settings.refuse_lock_delay("remove it: ZooKeeper keeps its locks across a restart and a leader change")?;
         settings.finish()?;
@@ -166,6 +159,28 @@ impl ZooKeeperConfig {
         let path = path.as_ref().trim_matches('/');
         self.root = if path.is_empty() { String::new() } else { format!("/{path}") };
         self
+    }
+}
+
+/// Returns whether the URL enables SASL.
+fn read_sasl(settings: &mut Settings<'_>) -> Result<bool> {
+    let Some(mechanism) = settings.text("sasl") else { return Ok(false) };
+    if !mechanism.eq_ignore_ascii_case("digest-md5") {
+        let message = format!(
+            "invalid SASL mechanism \"{}\": expected digest-md5; Kerberos (GSSAPI) is unsupported",
+            excerpt(mechanism)
+        );
+        return Err(settings.invalid(message));
+    }
+    Ok(true)
+}
+
+fn read_acl(settings: &mut Settings<'_>) -> Result<Option<Acl>> {
+    match settings.text("acl") {
+        None => Ok(None),
+        Some("open") => Ok(Some(Acl::Open)),
+        Some("digest") => Ok(Some(Acl::Digest)),
+        Some(other) => Err(settings.invalid(format!("invalid acl \"{}\": expected open or digest", excerpt(other)))),
     }
 }
 

@@ -25,5 +25,6 @@ pub fn conflicting(znodes: &[String], mode: Mode) -> impl Iterator<Item = &Strin
 
 /// Returns the claims that their sequence numbers put in order, and those whose numbers have overflowed.
 pub fn by_sequence(children: Vec<String>) -> (Vec<String>, Vec<String>) {
-    znode_names::by_sequence(children)
+    let claims = znode_names::by_sequence(children);
+    (claims.ordered, claims.overflowed)
 }

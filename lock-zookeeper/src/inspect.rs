@@ -21,22 +21,30 @@ const PAGE_TIME: Duration = Duration::from_millis(500);
 /// Returns the first `limit` holders of a lock.
 pub(crate) async fn holders(queue: &Queue<'_>, limit: usize) -> Result<Vec<Holder>> {
     let read = || async { read_holders(queue, queue.list_latest().await?, limit).await };
-    queue.session.retry_until_ended(read).await?.iter().map(|claim| holder(queue.name, claim)).collect()
+    let claims = queue.session.retry_until_ended(read).await?;
+    claims.iter().map(|claim| holder(queue.name, claim)).collect()
 }
 
 pub(crate) async fn queued_claims(queue: &Queue<'_>) -> Result<Vec<Holder>> {
-    let read = || async { read_claims(queue, &queue.order(queue.list_latest().await?).await?).await };
-    queue.session.retry_until_ended(read).await?.iter().map(|claim| holder(queue.name, claim)).collect()
+    let read = || async {
+        let names = queue.order(queue.list_latest().await?).await?;
+        read_claims(queue, &names).await
+    };
+    let claims = queue.session.retry_until_ended(read).await?;
+    claims.iter().map(|claim| holder(queue.name, claim)).collect()
 }
 
 /// Ends the current grants, or only the one with this token.
 pub(crate) async fn force_release(queue: &Queue<'_>, only: Option<FencingToken>) -> Result<Release> {
     let mut holders = read_holders(queue, queue.list_latest().await?, usize::MAX).await?;
-    holders.retain(|(holder, _)| only.is_none_or(|only| holder.token().ok() == Some(only)));
+    if let Some(only) = only {
+        holders.retain(|holder| holder.znode.token().is_ok_and(|token| token == only));
+    }
     let mut release = Release::NotHeld;
     for batch in holders.chunks(BATCH_SIZE) {
-        let paths = Vec::from_iter(batch.iter().map(|(holder, _)| queue.child_path(&holder.name)));
-        if try_join_all(paths.iter().map(|path| queue.session.delete(path))).await?.contains(&true) {
+        let paths = Vec::from_iter(batch.iter().map(|holder| queue.child_path(&holder.znode.name)));
+        let existed = try_join_all(paths.iter().map(|path| queue.session.delete(path))).await?;
+        if existed.contains(&true) {
             release = Release::Released;
         }
         report_progress();
@@ -57,16 +65,14 @@ pub(crate) async fn page(
     let mut names = Vec::from_iter(children.iter().filter_map(|child| lock_name(child)).filter(is_requested));
     names.sort_unstable();
 
-    let read = |name| async move {
-        let queue = Queue::new(session, root, name);
-        read_holders(&queue, queue.list().await?, 1).await?.first().map(|znode| holder(name, znode)).transpose()
-    };
     let deadline = Instant::now() + PAGE_TIME;
     let size = PAGE_NAMES.max(children.len() / 8).min(names.len());
     let mut page = Page::last(Vec::new());
     for batch in names[..size].chunks(BATCH_SIZE) {
-        page.items.extend(try_join_all(batch.iter().map(read)).await?.into_iter().flatten());
-        page.next = batch.last().filter(|_| batch.last() != names.last()).cloned();
+        let holders = try_join_all(batch.iter().map(|name| first_holder(session, root, name))).await?;
+        page.items.extend(holders.into_iter().flatten());
+        let has_more = batch.last() != names.last();
+        page.next = if has_more { batch.last().cloned() } else { None };
         if Instant::now() >= deadline {
             break;
         }
@@ -74,12 +80,20 @@ pub(crate) async fn page(
     Ok(page)
 }
 
+async fn first_holder(session: &Session, root: &str, name: &LockName) -> Result<Option<Holder>> {
+    let queue = Queue::new(session, root, name);
+    let holders = read_holders(&queue, queue.list().await?, 1).await?;
+    let Some(first) = holders.first() else { return Ok(None) };
+    holder(name, first).map(Some)
+}
+
 /// Returns up to `limit` holders and their data, starting from a listing of the lock's znode. The holders are the first
 /// claim in the queue, and if that is a reader, the readers that follow it.
 async fn read_holders(queue: &Queue<'_>, mut children: Vec<String>, limit: usize) -> Result<Vec<StoredClaim>> {
     loop {
         let mut claims = queue.order(children).await?;
-        claims.truncate(claims.iter().take_while(|name| mode(name) == Mode::Shared).count().clamp(1, limit));
+        let leading_readers = claims.iter().take_while(|name| mode(name) == Mode::Shared).count();
+        claims.truncate(leading_readers.clamp(1, limit));
         let found = read_claims(queue, &claims).await?;
         if claims.is_empty() || !found.is_empty() {
             return Ok(found);
@@ -96,12 +110,14 @@ async fn read_claims(queue: &Queue<'_>, names: &[String]) -> Result<Vec<StoredCl
         if index > 0 {
             report_progress();
         }
-        found.extend(try_join_all(batch.iter().map(|name| queue.read(name.clone()))).await?.into_iter().flatten());
+        let claims = try_join_all(batch.iter().map(|name| queue.read(name.clone()))).await?;
+        found.extend(claims.into_iter().flatten());
     }
     Ok(found)
 }
 
-fn holder(name: &LockName, (znode, data): &StoredClaim) -> Result<Holder> {
+fn holder(name: &LockName, claim: &StoredClaim) -> Result<Holder> {
+    let StoredClaim { znode, data } = claim;
     let holder = Holder::new(name.clone(), owner(&znode.name)).with_token(znode.token()?).with_mode(mode(&znode.name));
     Ok(match String::from_utf8_lossy(data).parse() {
         Ok(about) => holder.with_about(&about),

@@ -16,7 +16,13 @@ use crate::session::max_timeout_survey::gather;
 use crate::session::pool::SessionPool;
 use crate::session::timeout_and_ttl::SessionTimeout;
 
-/// Only opens the session if there is one server. With several, the test lock has to show that they form one ensemble.
+/// A server that accepts writes, and a session on it.
+struct Server<'a> {
+    address: &'a Address,
+    session: Arc<Session>,
+}
+
+/// With one server, this only opens a session. With several, a test lock has to show that they form one ensemble.
 pub(crate) async fn quick_preflight(
     pool: &SessionPool,
     acquirer: &Acquirer,
@@ -37,15 +43,15 @@ pub(crate) async fn preflight(pool: &SessionPool, acquirer: &Acquirer, root: &st
     loop {
         let findings = run_checks(pool, acquirer, root, ttl).await;
         let findings = findings.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")]);
-        // The test lock fails briefly after a server has crashed, and during a leader election.
-        let is_transient = |finding: &Finding| {
-            let error = finding.error.as_ref().filter(|_| finding.check == "rights");
-            error.is_some_and(|error| error.kind() == ErrorKind::Unavailable)
-        };
         if Instant::now() >= deadline || !findings.iter().any(is_transient) {
             return findings;
         }
     }
+}
+
+/// The test lock fails briefly after a server has crashed, and during a leader election.
+fn is_transient(finding: &Finding) -> bool {
+    finding.check == "rights" && finding.error.as_ref().is_some_and(|error| error.kind() == ErrorKind::Unavailable)
 }
 
 /// Runs the checks with at most one connection to each server at a time. Fails if it cannot connect.
@@ -59,51 +65,58 @@ async fn run_checks(pool: &SessionPool, acquirer: &Acquirer, root: &str, ttl: Du
     let limits = session_limits(&ensemble.servers, &probes, ttl);
 
     let writable = probes.into_iter().flatten().filter(|probe| !probe.is_read_only());
-    let mut sessions = Vec::from_iter(
-        writable.map(|probe| (&ensemble.servers[probe.route.server], Arc::new(Session::new(probe, ensemble, &dialer)))),
-    );
+    let mut servers = Vec::from_iter(writable.map(|probe| Server {
+        address: &ensemble.servers[probe.route.server],
+        session: Arc::new(Session::new(probe, ensemble, &dialer)),
+    }));
     // Spreads clients over the servers, since the first session may be kept.
-    fastrand::shuffle(&mut sessions);
-    let tested = test_lock(acquirer, root, &sessions).await;
-    if tested.is_ok() && ensemble.servers.len() == 1 {
-        findings.extend(standalone(&sessions[0].1).await);
-    }
-    findings.push(match tested {
+    fastrand::shuffle(&mut servers);
+
+    match test_lock(acquirer, root, &servers).await {
         Ok(()) => {
-            join_all(sessions.into_iter().map(|(_, session)| pool.adopt_or_close(session, wanted))).await;
+            if ensemble.servers.len() == 1 {
+                findings.extend(standalone(&servers[0].session).await);
+            }
+            join_all(servers.into_iter().map(|server| pool.adopt_or_close(server.session, wanted))).await;
             report_progress();
             // The next lock will need this session.
             pool.any_or_open(wanted).await?;
-            Finding::good("rights", "a lock was acquired, extended and released")
+            findings.push(Finding::good("rights", "a lock was acquired, extended and released"));
         }
-        Err(error) => Finding::refused("rights", error, ""),
-    });
+        Err(error) => findings.push(Finding::refused("rights", error, "")),
+    }
     findings.extend(limits);
     Ok(findings)
 }
 
 /// Acquires, extends and releases a lock on the first server, and checks that the others see it.
-async fn test_lock(acquirer: &Acquirer, root: &str, servers: &[(&Address, Arc<Session>)]) -> Result<()> {
+async fn test_lock(acquirer: &Acquirer, root: &str, servers: &[Server<'_>]) -> Result<()> {
     let lost = || Error::new(ErrorKind::Unavailable, "a test lock disappeared immediately after it was acquired");
     let mut claim = Claim::on_trial();
     // Saves a round trip.
     claim.may_queue = true;
-    let queues = Vec::from_iter(servers.iter().map(|(_, session)| Queue::new(session, root, &claim.name)));
+    let queues = Vec::from_iter(servers.iter().map(|server| Queue::new(&server.session, root, &claim.name)));
     let queue = &queues[0];
     let Attempt::Granted(grant) = acquirer.join(queue, &claim).await? else { return Err(lost()) };
     let own = grant.place.as_ref().and_then(ClaimZnode::from_place).ok_or_else(lost)?;
     report_progress();
-    let found = gather(queues.iter().map(|queue| queue.find(&claim)).collect(), |_| true).await;
-    let foreign = servers.iter().zip(found).find(|(_, found)| found.as_ref().is_ok_and(Vec::is_empty));
+
+    // A server that responds, but does not find the claim, belongs to another ensemble.
+    let lookups = queues.iter().map(|queue| queue.find(&claim));
+    let found = gather(lookups.collect(), |_| true).await;
+    let foreign_index = found.iter().position(|znodes| znodes.as_ref().is_ok_and(Vec::is_empty));
     let extended = queue.extend(&claim, &own).await;
     report_progress();
+
     // Cleans up even if the extension failed. The server would keep the lock's znode for a minute, and many clients may
     // connect in that time.
     let existed = queue.remove(&own).await?;
     queue.session.delete(&queue.path).await?;
-    if let Some(((foreign, _), _)) = foreign {
-        let message =
-            format!("{foreign} and {} belong to different ensembles, which breaks mutual exclusion", servers[0].0);
+
+    if let Some(index) = foreign_index {
+        let foreign = servers[index].address;
+        let first = servers[0].address;
+        let message = format!("{foreign} and {first} belong to different ensembles, which breaks mutual exclusion");
         return Err(Error::new(ErrorKind::InvalidConfig, message));
     }
     if extended?.is_none() || !existed {
@@ -114,42 +127,52 @@ async fn test_lock(acquirer: &Acquirer, root: &str, servers: &[(&Address, Arc<Se
 
 /// Reports a server that is not in an ensemble, and so has an empty configuration znode.
 async fn standalone(session: &Session) -> Option<Finding> {
-    let (config, _) = session.get("/zookeeper/config").await.ok()??;
+    let Ok(Some((config, _))) = session.get("/zookeeper/config").await else { return None };
+    if !config.is_empty() {
+        return None;
+    }
     let note = Finding::note("ensemble", "the server is standalone", "locks and fencing tokens are not replicated");
-    config.is_empty().then(|| note.with_possible_weakness(Weakness::SingleServer))
+    Some(note.with_possible_weakness(Weakness::SingleServer))
 }
 
 /// Warns of each server that cannot serve locks.
 fn connections(servers: &[Address], probes: &[Result<Connection>]) -> Vec<Finding> {
-    let warnings = Vec::from_iter(servers.iter().zip(probes).filter_map(|(server, probe)| {
-        let found = match probe {
-            Ok(connection) if connection.is_read_only() => format!("{server} is read-only: it has no quorum"),
-            Ok(_) => return None,
-            Err(error) if error.kind() == ErrorKind::Denied => {
-                let consequence = "this client cannot fail over to it";
-                let remedy = "configure the same users on every server";
-                return Some(Finding::warning("connection", error.to_string(), consequence, remedy));
-            }
-            Err(error) => format!("{server} is unavailable: {error}"),
-        };
-        let consequence = "locks are available only while the ensemble has a quorum";
-        Some(Finding::warning("connection", found, consequence, "restore the server, or the connection to it"))
-    }));
+    let mut warnings = Vec::new();
+    for (server, probe) in servers.iter().zip(probes) {
+        warnings.extend(connection_warning(server, probe));
+    }
+    if !warnings.is_empty() {
+        return warnings;
+    }
     match probes.len() {
-        _ if !warnings.is_empty() => warnings,
         1 => vec![Finding::good("connection", "the server is reachable")],
         count => vec![Finding::good("connection", format!("all {count} servers are reachable"))],
     }
 }
 
+fn connection_warning(server: &Address, probe: &Result<Connection>) -> Option<Finding> {
+    let found = match probe {
+        Ok(connection) if connection.is_read_only() => format!("{server} is read-only: it has no quorum"),
+        Ok(_) => return None,
+        Err(error) if error.kind() == ErrorKind::Denied => {
+            let consequence = "this client cannot fail over to it";
+            let remedy = "configure the same users on every server";
+            return Some(Finding::warning("connection", error.to_string(), consequence, remedy));
+        }
+        Err(error) => format!("{server} is unavailable: {error}"),
+    };
+    let consequence = "locks are available only while the ensemble has a quorum";
+    Some(Finding::warning("connection", found, consequence, "restore the server, or the connection to it"))
+}
+
 /// Checks the `maxSessionTimeout` of every server that responded.
 fn session_limits(servers: &[Address], probes: &[Result<Connection>], ttl: Duration) -> Vec<Finding> {
-    let probes = || probes.iter().flatten();
-    let Some(lowest) = probes().map(Connection::timeout).min() else { return Vec::new() };
+    let connected = || probes.iter().flatten();
+    let Some(lowest) = connected().map(Connection::timeout).min() else { return Vec::new() };
     let mut findings = vec![ttl_limit(SessionTimeout::ttl_for(lowest), ttl)];
-    if probes().any(|probe| probe.timeout() != lowest) {
+    if connected().any(|probe| probe.timeout() != lowest) {
         let limits =
-            probes().map(|probe| format!("{} ms on {}", probe.timeout().as_millis(), servers[probe.route.server]));
+            connected().map(|probe| format!("{} ms on {}", probe.timeout().as_millis(), servers[probe.route.server]));
         findings.push(Finding::warning(
             "sessions",
             format!("the servers differ in maxSessionTimeout: they granted {}", Vec::from_iter(limits).join(", ")),
@@ -171,8 +194,8 @@ fn ttl_limit(allowed: Duration, ttl: Duration) -> Finding {
         tolerated_outage(allowed)
     );
     // A session lasts 5/3 of the TTL. Rounding down would suggest a limit that is still too low.
-    let session = (ttl * 5 / 3).as_nanos().div_ceil(1_000_000);
-    let remedy = format!("start the servers with maxSessionTimeout={session}, or use a shorter TTL");
+    let millis = (ttl * 5 / 3).as_nanos().div_ceil(1_000_000);
+    let remedy = format!("start the servers with maxSessionTimeout={millis}, or use a shorter TTL");
     Finding::warning("ttl", found, consequence, remedy)
 }
 

@@ -42,14 +42,16 @@ pub(crate) async fn watch_holder(sessions: &SessionPool, root: &str, name: &Lock
     let watched = async {
         let session = sessions.any().await?;
         let queue = &Queue::new(&session, root, name);
-        let watched = session.retry_until_ended(|| async move {
+        let changed = session.retry_until_ended(|| async move {
             let Some(seen) = seen else { return wait_for_claim(queue).await };
-            match queue.order(queue.list().await?).await?.first() {
+            let claims = queue.order(queue.list().await?).await?;
+            match claims.first() {
                 Some(first) if owner(first) == seen.owner => wait_for_deletion(queue, first).await.map(drop),
                 _ => Ok(()),
             }
         });
-        watched.await.or_else(|error| if session.has_ended() { Ok(()) } else { Err(error) })
+        let result = changed.await;
+        if session.has_ended() { Ok(()) } else { result }
     };
     if watched.await.is_err() {
         pending().await
@@ -65,38 +67,50 @@ async fn wait_for_turn(queue: &Queue<'_>, claim: &Claim, own: Option<&ClaimZnode
             None => pending().await,
         }
     };
-    let unblocked = async {
-        loop {
-            let claims = queue.order(queue.list().await?).await?;
-            let position = claims.iter().position(|name| own.is_some_and(|own| *name == own.name));
-            let mut ahead = conflicting(&claims[..position.unwrap_or(claims.len())], claim.mode);
-            let Some(predecessor) = ahead.next_back() else {
-                if let Some(own) = own.filter(|_| position.is_some()) {
-                    queue.session.handoff.mark_first(own.czxid);
-                }
-                return Ok(());
-            };
-            if let Some(second_last) = ahead.next_back() {
-                // The queue is then listed again while the predecessor holds the lock, which speeds up the hand-off.
-                wait_for_deletion(queue, second_last).await?;
-                if queue.session.has_ended() {
-                    return Ok(());
-                }
-                continue;
-            }
-            let next = own.filter(|_| position.is_some() && !may_downgrade(predecessor));
-            let _expected = next.map(|_| queue.session.handoff.expect());
-            let is_deleted = wait_for_deletion(queue, predecessor).await?;
-            if let Some(own) = next.filter(|_| is_deleted) {
-                queue.session.handoff.mark_first(own.czxid);
-            }
-            return Ok(());
-        }
-    };
     tokio::select! {
         biased;
         result = own_deleted => result.map(drop),
-        result = unblocked => result,
+        result = wait_for_predecessors(queue, claim, own) => result,
+    }
+}
+
+/// Waits until no conflicting claim may be ahead of this one. If that is certain, marks the claim for a handoff.
+async fn wait_for_predecessors(queue: &Queue<'_>, claim: &Claim, own: Option<&ClaimZnode>) -> Result<()> {
+    let handoff = &queue.session.handoff;
+    loop {
+        let claims = queue.order(queue.list().await?).await?;
+        let position = own.and_then(|own| claims.iter().position(|name| *name == own.name));
+        let own_in_queue = if position.is_some() { own } else { None };
+        // A claim that is not in the queue is behind all others.
+        let mut ahead = conflicting(&claims[..position.unwrap_or(claims.len())], claim.mode);
+
+        let Some(predecessor) = ahead.next_back() else {
+            if let Some(own) = own_in_queue {
+                handoff.mark_first(own.czxid);
+            }
+            return Ok(());
+        };
+
+        if let Some(second_last) = ahead.next_back() {
+            // The queue is then listed again while the predecessor holds the lock, which speeds up the handoff.
+            wait_for_deletion(queue, second_last).await?;
+            if queue.session.has_ended() {
+                return Ok(());
+            }
+            continue;
+        }
+
+        if let Some(own) = own_in_queue
+            && !may_downgrade(predecessor)
+        {
+            let _expected = handoff.expect();
+            if wait_for_deletion(queue, predecessor).await? == WatchEnd::Deleted {
+                handoff.mark_first(own.czxid);
+            }
+        } else {
+            wait_for_deletion(queue, predecessor).await?;
+        }
+        return Ok(());
     }
 }
 
@@ -104,7 +118,7 @@ async fn wait_for_turn(queue: &Queue<'_>, claim: &Claim, own: Option<&ClaimZnode
 async fn wait_for_claim(queue: &Queue<'_>) -> Result<()> {
     let armed = queue.session.request(Retry::Yes, |connection| async move {
         let (has_changed, watcher) = match connection.client.list_and_watch_children(&queue.path).await {
-            Ok((children, watcher)) => (by_sequence(children) != Default::default(), watcher),
+            Ok((children, watcher)) => (!by_sequence(children).is_empty(), watcher),
             // The server removes an empty container.
             Err(Error::NoNode) => {
                 let (stat, watcher) = connection.client.check_and_watch_stat(&queue.path).await?;
@@ -112,7 +126,7 @@ async fn wait_for_claim(queue: &Queue<'_>) -> Result<()> {
             }
             Err(error) => return Err(error),
         };
-        Ok((!has_changed).then_some((connection, watcher)))
+        if has_changed { Ok(None) } else { Ok(Some((connection, watcher))) }
     });
     if let Some((connection, watcher)) = armed.await?.flatten() {
         let _ = connection.response(async { Ok(watcher.changed().await) }).await;
@@ -120,28 +134,44 @@ async fn wait_for_claim(queue: &Queue<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a claim's znode may be deleted. Returns `true` if it is, and no reconnect can have hidden other changes.
-async fn wait_for_deletion(queue: &Queue<'_>, name: &str) -> Result<bool> {
-    let session = queue.session;
-    let path = &queue.child_path(name);
-    if watch_once(session, path).await? {
-        return Ok(true);
-    }
-    while session.reconnector.connection().await.is_ok() && matches!(watch_once(session, path).await, Ok(false)) {}
-    Ok(false)
+#[derive(PartialEq, Eq)]
+enum WatchEnd {
+    /// The znode was deleted, and no reconnect can have hidden other changes.
+    Deleted,
+    /// The connection failed during the watch.
+    Interrupted,
 }
 
-/// Returns `true` when the znode is deleted, and `false` when the connection fails.
+/// Waits until a claim's znode may have been deleted. The watch is set again after each reconnect.
+async fn wait_for_deletion(queue: &Queue<'_>, name: &str) -> Result<WatchEnd> {
+    let session = queue.session;
+    let path = &queue.child_path(name);
+    if watch_once(session, path).await? == WatchEnd::Deleted {
+        return Ok(WatchEnd::Deleted);
+    }
+    while session.reconnector.connection().await.is_ok() {
+        match watch_once(session, path).await {
+            Ok(WatchEnd::Interrupted) => {}
+            Ok(WatchEnd::Deleted) | Err(_) => break,
+        }
+    }
+    Ok(WatchEnd::Interrupted)
+}
+
+/// Waits until the znode is deleted or the connection fails.
 ///
-/// It watches the znode's children, since a watch on the znode itself would also fire on every extension.
-async fn watch_once(session: &Session, path: &str) -> Result<bool> {
+/// This watches the znode's children, since a watch on the znode itself would also fire on every extension.
+async fn watch_once(session: &Session, path: &str) -> Result<WatchEnd> {
     let permit = session.watch_permits.acquire().await;
     let armed = session.request(Retry::Yes, |connection| async move {
         let (_, watcher) = connection.client.list_and_watch_children(path).await?;
         Ok((connection, watcher))
     });
-    let Some((connection, watcher)) = armed.await? else { return Ok(true) };
+    let Some((connection, watcher)) = armed.await? else { return Ok(WatchEnd::Deleted) };
     drop(permit);
     let event = connection.response(async { Ok(watcher.changed().await) }).await;
-    Ok(event.is_ok_and(|event| event.event_type == EventType::NodeDeleted))
+    match event {
+        Ok(event) if event.event_type == EventType::NodeDeleted => Ok(WatchEnd::Deleted),
+        _ => Ok(WatchEnd::Interrupted),
+    }
 }

@@ -3,11 +3,19 @@ use lock_core::internal::{names_after, parse_watermark};
 use lock_core::{LockName, Page, Result};
 use zookeeper_client::{CreateMode, Error, Stat};
 
-use crate::protocol::znode_names::{lock_name, lock_path, root_path};
+use crate::protocol::znode_names::{escape, lock_name, root_path};
 use crate::session::pool::SessionPool;
 use crate::session::{Retry, Session};
 
 const PREFIX: &str = "%watermark-";
+
+enum WriteOutcome {
+    Written,
+    /// The znode has changed since it was read.
+    Conflict,
+    /// The znode or its parent does not exist.
+    Missing,
+}
 
 pub(crate) async fn raise(sessions: &SessionPool, root: &str, name: &LockName, to: u64) -> Result<u64> {
     let session = &*sessions.any().await?;
@@ -15,14 +23,20 @@ pub(crate) async fn raise(sessions: &SessionPool, root: &str, name: &LockName, t
     let data = to.to_string();
     loop {
         let stored = session.retry_until_ended(|| read(session, &path)).await?;
-        let value = stored.as_ref().map_or(Ok(0), |(data, _)| parse_watermark(name, data))?;
+        let value = match &stored {
+            Some((stored_data, _)) => parse_watermark(name, stored_data)?,
+            None => 0,
+        };
         if value >= to {
             return Ok(value);
         }
-        match write(session, &path, data.as_bytes(), stored.map(|(_, stat)| stat.version)).await? {
-            Some(true) => return Ok(to),
-            Some(false) => {}
-            None => _ = session.create_container(root).await?,
+        let version = stored.map(|(_, stat)| stat.version);
+        match write(session, &path, data.as_bytes(), version).await? {
+            WriteOutcome::Written => return Ok(to),
+            WriteOutcome::Conflict => {}
+            WriteOutcome::Missing => {
+                session.create_container(root).await?;
+            }
         }
     }
 }
@@ -40,7 +54,7 @@ pub(crate) async fn list(sessions: &SessionPool, root: &str, after: Option<&Lock
 /// No lock has this znode, since a `%` in a name is escaped. It is a child of the root, because a common parent would
 /// have the ACL of its first creator, and shut out the other identities that share the root.
 fn path(root: &str, name: &LockName) -> String {
-    format!("{root}/{PREFIX}{}", &lock_path("", name)[1..])
+    format!("{root}/{PREFIX}{}", escape(name))
 }
 
 /// Reads a znode as of a time after this call began.
@@ -54,9 +68,8 @@ async fn read(session: &Session, path: &str) -> Result<Option<(Vec<u8>, Stat)>> 
     read.await
 }
 
-/// Replaces this `version` of a znode, or creates it if there is none. Returns `false` after a conflict, and `None` if
-/// the znode or its parent is missing.
-async fn write(session: &Session, path: &str, data: &[u8], version: Option<i32>) -> Result<Option<bool>> {
+/// Replaces this `version` of a znode, or creates it if there is none.
+async fn write(session: &Session, path: &str, data: &[u8], version: Option<i32>) -> Result<WriteOutcome> {
     let options = &CreateMode::Persistent.with_acls(session.acls);
     let write = session.request(Retry::Yes, |connection| async move {
         let written = match version {
@@ -64,9 +77,10 @@ async fn write(session: &Session, path: &str, data: &[u8], version: Option<i32>)
             None => connection.client.create(path, data, options).await.map(drop),
         };
         match written {
-            Err(Error::BadVersion | Error::NodeExists) => Ok(false),
-            written => written.map(|()| true),
+            Ok(()) => Ok(WriteOutcome::Written),
+            Err(Error::BadVersion | Error::NodeExists) => Ok(WriteOutcome::Conflict),
+            Err(error) => Err(error),
         }
     });
-    write.await
+    Ok(write.await?.unwrap_or(WriteOutcome::Missing))
 }

@@ -14,10 +14,12 @@ use crate::connection::tls_tunnel::{self, Tunnel};
 use crate::connection::{Connection, Endpoint, Route, tls};
 use crate::error::{classify, is_retryable};
 
-/// The bounds on how long a server may be unresponsive before its connection is replaced. Between them it is a sixth of
-/// the session timeout, which leaves time to try several servers. A busy server can stall for 500 ms. The upper bound
-/// grows with `op_timeout`.
-const CONNECTION_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
+/// The connection timeout is how long a server may be unresponsive before its connection is replaced. It is a sixth of
+/// the session timeout, which leaves time to try several servers. This lower bound lets a busy server stall for 500 ms.
+const MIN_CONNECTION_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The upper bound of the connection timeout, unless 3/5 of `op_timeout` is longer.
+const MAX_CONNECTION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a connect is pending before a second attempt starts, which may take the whole `connect_timeout`.
 const LONG_ATTEMPT_DELAY: Duration = Duration::from_secs(1);
@@ -28,7 +30,9 @@ pub(crate) struct Dialer {
     connector: Connector,
     pub(crate) access: Arc<Access>,
     certificates: Arc<tls::Certificates>,
+    /// How long a server may be unresponsive before its connection is replaced.
     connection_timeout: Duration,
+    /// The client's limit for opening a connection, with all retries.
     connect_timeout: Duration,
     clock: Clock,
     pub(crate) acls: Acls<'static>,
@@ -60,10 +64,11 @@ impl Dialer {
         if let Some(login) = &login {
             connector = with_login(connector, login, access.uses_sasl)?;
         }
-        let longest = CONNECTION_TIMEOUT.1.max(timeouts.op_timeout * 3 / 5);
+
+        let longest = MAX_CONNECTION_TIMEOUT.max(timeouts.op_timeout * 3 / 5);
         Ok(Self {
             connector,
-            connection_timeout: (wanted / 6).clamp(CONNECTION_TIMEOUT.0, longest),
+            connection_timeout: (wanted / 6).clamp(MIN_CONNECTION_TIMEOUT, longest),
             connect_timeout: timeouts.connect_timeout,
             acls: if access.acl() == Acl::Digest { Acls::creator_all() } else { Acls::anyone_all() },
             password_hint: login.and_then(|login| login.hint),
@@ -92,6 +97,7 @@ impl Dialer {
             }
             Endpoint::Tunnel(address, tls) => (address, tls),
         };
+
         let server = timeout(route.timeout, Stream::connect(address, Some(&tls))).await;
         let Ok(Ok(server)) = server else { return Err(zookeeper_client::Error::ConnectionLoss) };
         let tunnel = Arc::new(Tunnel::open(server, wanted).await.map_err(tls_tunnel::failure)?);
@@ -135,8 +141,9 @@ impl Dialer {
         wanted: Duration,
         timeout: Duration,
     ) -> Result<Connection, Failure> {
-        let stall_timeout = (timeout > self.connection_timeout).then_some(self.connection_timeout);
+        let stall_timeout = if timeout > self.connection_timeout { Some(self.connection_timeout) } else { None };
         let route = |endpoint: Endpoint| Route { server, endpoint, timeout, stall_timeout };
+
         let crate_runs_tls = cfg!(feature = "tls-aws-lc-rs") && self.access.tls.is_some() && !host.has_detour();
         if crate_runs_tls {
             // The client crate verifies the certificate against the name that it connects to, so it has to resolve it.
@@ -145,8 +152,10 @@ impl Dialer {
                 return Ok(connection);
             }
         }
-        let tls = self.certificates.loader.load_standard(self.access.tls.as_ref(), &host.address().host).await;
-        let tls = &tls.map_err(Failure::Rejected)?.map(Arc::new);
+
+        // Try each address. If the client crate has already failed above, this only diagnoses the cause.
+        let loaded = self.certificates.loader.load_standard(self.access.tls.as_ref(), &host.address().host).await;
+        let tls = &loaded.map_err(Failure::Rejected)?.map(Arc::new);
         let addresses = host.resolve().await.map_err(Failure::Unreachable)?;
         let attempts = addresses.into_iter().map(|address| async move {
             let endpoint = match tls {

@@ -20,17 +20,22 @@ pub(crate) enum Failure {
 
 impl Failure {
     pub(crate) async fn diagnose(address: SocketAddr, tls: Option<&TlsClient>, limit: Duration) -> Self {
-        match timeout(limit, probe(address, tls)).await {
-            Ok(Err(error)) if error.kind() != ErrorKind::Unavailable => Self::Rejected(error),
-            Ok(Err(error)) if !is_connection_reset(&error) => Self::Unreachable(error),
-            Ok(_) => Self::Closed { is_secure: tls.is_some() },
-            Err(_) => Self::Unresponsive,
+        let Ok(probed) = timeout(limit, probe(address, tls)).await else { return Self::Unresponsive };
+        match probed {
+            Err(error) if error.kind() != ErrorKind::Unavailable => Self::Rejected(error),
+            Err(error) if !is_connection_reset(&error) => Self::Unreachable(error),
+            // The server accepts connections, so it must have closed the one that failed.
+            _ => Self::Closed { is_secure: tls.is_some() },
         }
     }
 
     /// Chooses among the failures of a server's addresses.
     pub(crate) fn most_informative(failures: Vec<Self>) -> Self {
-        let rank = |failure: &Self| (!matches!(failure, Self::Rejected(_)), !failure.may_clear_soon());
+        let rank = |failure: &Self| match failure {
+            Self::Rejected(_) => 0,
+            Self::Unresponsive | Self::Closed { .. } | Self::TimeoutTooShort => 1,
+            Self::Unreachable(_) => 2,
+        };
         failures.into_iter().min_by_key(rank).expect("a host has an address")
     }
 
@@ -69,5 +74,8 @@ async fn probe(address: SocketAddr, tls: Option<&TlsClient>) -> Result<()> {
         // With TLS 1.3, the server rejects a client certificate one round trip after the handshake.
         let _ = timeout(started.elapsed() * 2, stream.read_u8()).await;
     }
-    stream.status().failure().map_or(Ok(()), Err)
+    match stream.status().failure() {
+        Some(error) => Err(error),
+        None => Ok(()),
+    }
 }

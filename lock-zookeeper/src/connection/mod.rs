@@ -52,7 +52,7 @@ pub(crate) enum Endpoint {
     Tunnel(SocketAddr, Arc<TlsClient>),
 }
 
-/// Dropping it closes its session, unless it is disconnected by then.
+/// Dropping a connection closes its session, unless it is disconnected by then.
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) client: Client,
@@ -65,11 +65,13 @@ pub(crate) struct Connection {
 }
 
 /// Receives the task that the client crate spawns.
-struct Spawned(Cell<Option<Task>>);
+struct Spawned {
+    task: Cell<Option<Task>>,
+}
 
 impl Spawn for Spawned {
     fn spawn(&self, task: Task) {
-        self.0.set(Some(task));
+        self.task.set(Some(task));
     }
 }
 
@@ -83,18 +85,21 @@ impl Connection {
     ) -> Result<Self, Error> {
         let started = Instant::now();
         let mut connect = pin!(connect);
+        // The client crate spawns its I/O task during the last poll. The executor hook intercepts that task.
         let (client, task) = poll_fn(|context| {
-            let spawned = Spawned(Cell::new(None));
+            let spawned = Spawned { task: Cell::new(None) };
             let _scope = spawns_core::enter(&spawned);
-            connect.as_mut().poll(context).map_ok(|client| (client, spawned.0.take()))
+            connect.as_mut().poll(context).map_ok(|client| (client, spawned.task.take()))
         })
         .await?;
         let task = task.ok_or_else(|| Error::UnexpectedError("zookeeper-client spawned no I/O task".to_owned()))?;
+
         let disconnected = CancellationToken::new();
         let dropped = CancellationToken::new();
         tokio::spawn(drive(task, transport, client.clone(), disconnected.clone(), dropped.clone()));
+
         let last_response = Mutex::new(Instant::now());
-        // A new session is a write, so later writes may be as slow.
+        // Opening a session is a write, so later writes may take as long as this connect did.
         route.stall_timeout = route.stall_timeout.map(|limit| limit + started.elapsed());
         Ok(Self { client, route, requested_at, last_response, disconnected, _dropped: dropped.drop_guard() })
     }
@@ -153,7 +158,12 @@ impl Connection {
     /// before it. ZooKeeper's `sync` does not guarantee that, since it does not go through the quorum.
     pub(crate) fn barrier(&self) -> impl Future<Output = Result<(), Error>> {
         let deleted = self.client.delete(MISSING_PATH, None);
-        async move { deleted.await.or_else(|error| if error == Error::NoNode { Ok(()) } else { Err(error) }) }
+        async move {
+            match deleted.await {
+                Err(Error::NoNode) => Ok(()),
+                result => result,
+            }
+        }
     }
 
     /// Closes the session, and waits so that the connection stops counting against `maxClientCnxns`.
@@ -164,6 +174,7 @@ impl Connection {
     }
 }
 
+/// Polls the client crate's I/O task until the first disconnect, and keeps the task until the connection is dropped.
 async fn drive(
     task: Task,
     _transport: impl Send,
@@ -172,8 +183,9 @@ async fn drive(
     dropped: CancellationToken,
 ) {
     let mut task = Box::into_pin(task.future);
-    let stopped = disconnected.clone().drop_guard();
+    let disconnect_on_drop = disconnected.clone().drop_guard();
     let mut states = client.state_watcher();
+    let connection_lost = async { while states.changed().await != SessionState::Disconnected {} };
     // The task closes the session when it sees that the last client is dropped.
     let close = async {
         dropped.cancelled().await;
@@ -185,11 +197,12 @@ async fn drive(
     tokio::select! {
         biased;
         () = disconnected.cancelled() => {}
-        () = async { while states.changed().await != SessionState::Disconnected {} } => {}
+        () = connection_lost => {}
         () = close => {}
         () = &mut task => {}
     }
-    drop(stopped);
+
+    drop(disconnect_on_drop);
     // The crate's pending requests and watches would panic if the task were dropped before them.
     dropped.cancelled().await;
 }

@@ -21,8 +21,9 @@ pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// The first backoff after a failed connection attempt. It doubles up to [`HEDGE_DELAY`].
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The longest timeout that is requested from a server before it has responded, and in a survey unless the TTL needs
-/// more. A session that the client cannot close, such as one that a paused server opens on resuming, lasts that long.
+/// The longest session timeout that is requested from a server before it has responded. A survey requests it too,
+/// unless the TTL needs more. A session that the client cannot close, such as one that a paused server opens when it
+/// resumes, lasts this long.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -106,34 +107,42 @@ impl Ensemble {
                 (position, self.open_on(server, dialer, wanted).await)
             }
         };
+
         let timeouts = self.timeouts.get();
         let started = Instant::now();
         let mut deadline = started + timeouts.connect_timeout;
+        // These are indexed by the position in `order`. A server counts as unresponsive until its first attempt ends.
         let mut failures = vec![Failure::Unresponsive; order.len()];
         let mut backoffs = vec![Backoff::new(MIN_BACKOFF, HEDGE_DELAY); order.len()];
         let mut untried = 0..order.len();
         let mut attempts = FuturesUnordered::new();
         while Instant::now() < deadline && failures.iter().any(Failure::may_clear_soon) {
-            attempts.extend(untried.next().map(|position| attempt(position, Duration::ZERO)));
+            if let Some(position) = untried.next() {
+                attempts.push(attempt(position, Duration::ZERO));
+            }
             let next = timeout_at(deadline.min(Instant::now() + HEDGE_DELAY), attempts.next()).await;
             let Ok(Some((position, result))) = next else { continue };
+
             failures[position] = match result {
                 Ok(connection) if connection.timeout() >= at_least => {
                     lock(&self.suspects)[connection.route.server] = false;
                     return Ok(connection);
                 }
                 Ok(connection) => {
-                    // By then the caller's leases are short enough for this server.
-                    deadline = deadline.min(Instant::now() + (at_least - connection.timeout()));
+                    // After this time, the caller's leases are short enough for this server, and the caller can retry.
+                    let shortfall = at_least - connection.timeout();
+                    deadline = deadline.min(Instant::now() + shortfall);
                     Failure::TimeoutTooShort
                 }
                 Err(failure) => failure,
             };
+
             // Only a slow connection is worth the whole `connect_timeout`.
             let is_slow = failures.iter().any(|failure| matches!(failure, Failure::Unresponsive));
             if !is_slow && started.elapsed() + HEDGE_DELAY >= timeouts.request_timeout() {
                 break;
             }
+
             let mut delay = backoffs[position].advance();
             if matches!(failures[position], Failure::TimeoutTooShort | Failure::Rejected(_)) {
                 // A prompt retry would fail too. The backoff continues from this longer delay.
@@ -142,22 +151,28 @@ impl Ensemble {
             }
             attempts.push(attempt(position, delay));
         }
-        for (server, failure) in order.iter().zip(&failures) {
+        Err(self.connect_error(&order, &failures))
+    }
+
+    /// Returns the first rejection, or else an error that lists the failure of each server in `order`.
+    fn connect_error(&self, order: &[usize], failures: &[Failure]) -> Error {
+        for (server, failure) in order.iter().zip(failures) {
             if let Failure::Rejected(error) = failure {
-                return Err(error.clone().in_context(&self.servers[*server]));
+                return error.clone().in_context(&self.servers[*server]);
             }
         }
         let is_hiccup = failures.iter().any(Failure::is_hiccup);
         let causes = order.iter().zip(failures).map(|(server, cause)| format!("{}: {cause}", self.servers[*server]));
         let message = format!("cannot open a session with {}", Vec::from_iter(causes).join("; "));
         let error = Error::new(ErrorKind::Unavailable, message);
-        Err(if is_hiccup { error } else { error.lasting() })
+        if is_hiccup { error } else { error.lasting() }
     }
 
     /// Requests a long timeout only from a server that has just granted a short one in full.
     async fn open_on(&self, server: usize, dialer: &Dialer, wanted: Duration) -> Result<Connection, Failure> {
         let short = dialer.open(&self.hosts[server], server, wanted.min(PROBE_TIMEOUT)).await?;
-        if !(PROBE_TIMEOUT..wanted).contains(&short.timeout()) {
+        let is_capped_by_server = short.timeout() < PROBE_TIMEOUT;
+        if is_capped_by_server || short.timeout() >= wanted {
             return Ok(short);
         }
         let route = short.route.clone();

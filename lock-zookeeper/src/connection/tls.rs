@@ -39,7 +39,7 @@ pub(super) fn read_options(tls: &Tls) -> Result<zookeeper_client::TlsOptions> {
         Some(file) => read_pem(file)?,
         None => {
             let certificates = rustls_native_certs::load_native_certs().certs;
-            certificates.into_iter().map(|it| pem::encode(&pem::Pem::new("CERTIFICATE", it.to_vec()))).collect()
+            certificates.into_iter().map(|der| pem::encode(&pem::Pem::new("CERTIFICATE", der.to_vec()))).collect()
         }
     };
     // The parser's own error can quote a private key.

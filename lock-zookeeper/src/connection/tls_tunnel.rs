@@ -26,7 +26,7 @@ const TIMEOUT_OFFSET: usize = 4 + 4 + 8;
 /// The start of a connect request, up to and including the timeout.
 type Head = [u8; TIMEOUT_OFFSET + 4];
 
-/// Dropping it closes the port and both connections.
+/// Dropping a tunnel closes its port and both connections.
 pub(crate) struct Tunnel {
     /// Where the client crate has to connect.
     pub(crate) address: SocketAddr,
@@ -43,9 +43,9 @@ impl Tunnel {
     ) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
-        // 30 random bits, in a positive `i32` that exceeds any connection timeout: the crate raises a smaller value.
-        let secret = getrandom::u32().map_err(|error| io::Error::other(error.to_string()))? >> 2 | 1 << 30;
+        let secret = random_secret()?;
         let millis = i32::try_from(session_timeout.as_millis()).unwrap_or(i32::MAX);
+
         let has_client = Arc::new(AtomicBool::new(false));
         let accepted = Arc::clone(&has_client);
         let task = tokio::spawn(async move {
@@ -59,6 +59,7 @@ impl Tunnel {
             // The port stays bound, so that no other process can receive the client's credentials there.
             pending().await
         });
+
         let secret_timeout = Duration::from_millis(secret.into());
         Ok(Self { address, secret_timeout, has_client, _task: AbortOnDropHandle::new(task) })
     }
@@ -71,6 +72,16 @@ impl Tunnel {
 
 pub(crate) fn failure(cause: impl fmt::Display) -> zookeeper_client::Error {
     zookeeper_client::Error::UnexpectedError(format!("{FAILURE}: {cause}"))
+}
+
+/// Returns a secret with 30 random bits, which is also a valid session timeout in milliseconds.
+fn random_secret() -> io::Result<u32> {
+    // The secret has to exceed any connection timeout, or the client crate would raise it. Twice this minimum is the
+    // limit of a positive `i32`.
+    const MIN: u32 = 1 << 30;
+    let random = getrandom::u32().map_err(|error| io::Error::other(error.to_string()))?;
+    let thirty_bits = random >> 2;
+    Ok(MIN + thirty_bits)
 }
 
 async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, Head)> {
@@ -143,7 +154,7 @@ mod tests {
         let (tunnel, server) = open().await;
         let mut wrong = send(&tunnel, SESSION_TIMEOUT).await;
         let _second = send(&tunnel, tunnel.secret_timeout).await;
-        // It is closed with or without a reset.
+        // The connection is closed with or without a reset.
         let _ = timeout(Duration::from_secs(60), wrong.read_u8()).await.unwrap();
         assert!(!tunnel.has_client());
         drop(tunnel);

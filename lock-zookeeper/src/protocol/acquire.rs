@@ -6,9 +6,9 @@ use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Grant, Result};
 use tokio::sync::Semaphore;
 
 use crate::protocol::empty_znodes::Containers;
-use crate::protocol::queue::{Queue, Written};
+use crate::protocol::queue::{Listing, Queue, Written};
 use crate::protocol::znode_names::{ClaimZnode, claim_path, conflicting};
-use crate::session::pool::SessionPool;
+use crate::session::pool::{Reservation, SessionPool};
 
 /// How many acquires one client runs concurrently. The server handles a session's requests in order, and extensions
 /// must not queue behind a large number of acquires.
@@ -32,7 +32,7 @@ impl Acquirer {
     pub(crate) async fn acquire(&self, sessions: &SessionPool, root: &str, claim: &Claim) -> Result<Attempt> {
         let _permit = wait_for_permit(&self.permits, sessions.ensemble.timeouts.get(), sessions.is_empty()).await?;
         let path = claim_path(root, claim);
-        let (session, is_new) = sessions.reserve(&path, claim.ttl).await?;
+        let Reservation { session, is_new } = sessions.reserve(&path, claim.ttl).await?;
         let attempt = self.resume_or_join(&Queue::new(&session, root, &claim.name), claim, is_new).await;
         let has_no_znode = match &attempt {
             Ok(Attempt::Granted(_)) => false,
@@ -47,19 +47,22 @@ impl Acquirer {
 
     /// Continues with the claim's znode in this session, or creates one. A znode of an older session expires with it.
     async fn resume_or_join(&self, queue: &Queue<'_>, claim: &Claim, is_new: bool) -> Result<Attempt> {
-        if !is_new {
-            let is_in_session = |own: &ClaimZnode| own.session_id == queue.session.id;
-            if let Some(own) = claim.place.as_ref().and_then(ClaimZnode::from_place).filter(is_in_session)
-                && let Some(attempt) = resume(queue, claim, &own).await?
-            {
-                return Ok(attempt);
-            }
-            // An earlier call may have created a znode without reporting it.
-            if let Some(own) = queue.find(claim).await?.into_iter().find(is_in_session)
-                && let Some(attempt) = resume(queue, claim, &own).await?
-            {
-                return Ok(attempt);
-            }
+        if is_new {
+            return self.join(queue, claim).await;
+        }
+        let is_in_session = |own: &ClaimZnode| own.session_id == queue.session.id;
+        if let Some(own) = claim.place.as_ref().and_then(ClaimZnode::from_place)
+            && is_in_session(&own)
+            && let Some(attempt) = resume(queue, claim, &own).await?
+        {
+            return Ok(attempt);
+        }
+        // An earlier call may have created a znode without reporting it.
+        let found = queue.find(claim).await?.into_iter().find(is_in_session);
+        if let Some(own) = found
+            && let Some(attempt) = resume(queue, claim, &own).await?
+        {
+            return Ok(attempt);
         }
         self.join(queue, claim).await
     }
@@ -77,9 +80,7 @@ impl Acquirer {
     /// Creates the claim's znode. Returns `None` if the lock's znode was missing, or the new one was deleted meanwhile.
     /// A claim that may not queue gets a znode only if a listing shows no conflicting claim.
     async fn try_join(&self, queue: &Queue<'_>, claim: &Claim) -> Result<Option<Attempt>> {
-        // This server may lag. The client pays for bringing it up to date only to confirm a conflict.
-        let has_conflict = |children: Vec<String>| conflicting(&children, claim.mode).next().is_some();
-        if !claim.may_queue && has_conflict(queue.list().await?) && has_conflict(queue.list_latest().await?) {
+        if !claim.may_queue && is_contended(queue, claim).await? {
             return Ok(Some(Attempt::Contended(Contention::new())));
         }
         let Some(written) = queue.enqueue(claim).await? else {
@@ -98,18 +99,30 @@ impl Acquirer {
     }
 }
 
+/// Returns whether the queue has a claim that conflicts with this one.
+async fn is_contended(queue: &Queue<'_>, claim: &Claim) -> Result<bool> {
+    let has_conflict = |children: Vec<String>| conflicting(&children, claim.mode).next().is_some();
+    if !has_conflict(queue.list().await?) {
+        return Ok(false);
+    }
+    // The server may lag. Bringing it up to date costs a write, so the client does that only to confirm a conflict.
+    Ok(has_conflict(queue.list_latest().await?))
+}
+
 /// Tries to acquire the lock for a claim that already has a znode. Returns `None` if the znode no longer exists.
 async fn resume(queue: &Queue<'_>, claim: &Claim, own: &ClaimZnode) -> Result<Option<Attempt>> {
     // A claim that is first stays first: a deleted znode does not return, and a new one is behind it. But after a lost
     // response, the claim may have another znode with the same name.
-    if queue.session.handoff.take_first(own.czxid)
+    let is_first = queue.session.handoff.take_first(own.czxid);
+    if is_first
         && !claim.unsure
         && let Some(ttl) = queue.session.lease_without_write()
     {
         queue.store_grant_time(claim, own);
         return grant(claim, own, ttl).map(Some);
     }
-    let Some(written) = queue.rewrite(&claim.about_waiter(), own, true).await? else { return Ok(None) };
+
+    let Some(written) = queue.rewrite(&claim.about_waiter(), own, Listing::Include).await? else { return Ok(None) };
     let attempt = grant_if_first(queue, claim, written).await?;
     if matches!(attempt, Some(Attempt::Granted(_))) {
         queue.store_grant_time(claim, own);
@@ -126,13 +139,16 @@ async fn grant_if_first(queue: &Queue<'_>, claim: &Claim, written: Written) -> R
     };
     let claims = queue.order(children).await?;
     let Some(position) = claims.iter().position(|name| *name == own.name) else { return Ok(None) };
-    if conflicting(&claims[..position], claim.mode).next().is_some() {
+
+    let is_blocked = conflicting(&claims[..position], claim.mode).next().is_some();
+    if is_blocked {
         if claim.may_queue {
             return Ok(Some(Attempt::Contended(Contention::new().with_place(own.place()))));
         }
         queue.remove(&own).await?;
         return Ok(Some(Attempt::Contended(Contention::new())));
     }
+
     let ttl = queue.session.timeout().lease(sent);
     if !queue.session.timeout().can_be_extended(queue.session.clock.now(), ttl) {
         // A holder that began to work now would soon lose the lock.

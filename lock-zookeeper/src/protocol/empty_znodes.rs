@@ -21,42 +21,56 @@ const SWEEP_RATIO: usize = 2;
 
 const CONCURRENT_SWEEPS: usize = 64;
 
-/// The path and `czxid` of each znode that this client created, in the order in which they will be checked.
+/// The container znodes that this client has created.
 #[derive(Default)]
-pub(crate) struct Containers(Mutex<VecDeque<(String, i64)>>);
+pub(crate) struct Containers {
+    /// In the order in which they will be checked.
+    created: Mutex<VecDeque<Container>>,
+}
+
+struct Container {
+    path: String,
+    /// Distinguishes the znode from a later one with the same path.
+    czxid: i64,
+}
 
 impl Containers {
     /// Creates the znode of a lock, unless it exists.
     pub(crate) async fn create(&self, session: &Session, path: &str) -> Result<()> {
-        let checks = if lock(&self.0).len() > KEPT { SWEEP_RATIO } else { 0 };
+        let checks = if lock(&self.created).len() > KEPT { SWEEP_RATIO } else { 0 };
         let create = async {
-            let czxid = session.create_container(path).await?;
-            lock(&self.0).extend(czxid.map(|czxid| (path.to_owned(), czxid)));
+            if let Some(czxid) = session.create_container(path).await? {
+                lock(&self.created).push_back(Container { path: path.to_owned(), czxid });
+            }
             Ok(())
         };
-        tokio::join!(create, self.sweep(session, checks)).0
+        let (result, ()) = tokio::join!(create, self.sweep(session, checks));
+        result
     }
 
     /// Checks up to `count` znodes, and deletes the empty ones. After an error, a znode is left to the server.
     pub(crate) async fn sweep(&self, session: &Session, count: usize) {
-        let check = |_| async move {
-            let Some((path, czxid)) = lock(&self.0).pop_front() else { return };
-            match session.get(&path).await {
-                Ok(Some((_, stat))) if stat.czxid == czxid && stat.num_children > 0 => {
-                    lock(&self.0).push_back((path, czxid));
-                }
-                // The server rejects this if a claim has arrived meanwhile.
-                Ok(Some((_, stat))) if stat.czxid == czxid => _ = session.delete(&path).await,
-                _ => {}
-            }
-        };
-        let count = count.min(lock(&self.0).len());
-        stream::iter(0..count).for_each_concurrent(CONCURRENT_SWEEPS, check).await;
+        let count = count.min(lock(&self.created).len());
+        stream::iter(0..count).for_each_concurrent(CONCURRENT_SWEEPS, |_| self.sweep_next(session)).await;
+    }
+
+    async fn sweep_next(&self, session: &Session) {
+        let Some(container) = lock(&self.created).pop_front() else { return };
+        let Ok(Some((_, stat))) = session.get(&container.path).await else { return };
+        if stat.czxid != container.czxid {
+            return;
+        }
+        if stat.num_children > 0 {
+            lock(&self.created).push_back(container);
+        } else {
+            // The server rejects this if a claim has arrived meanwhile.
+            let _ = session.delete(&container.path).await;
+        }
     }
 }
 
 impl fmt::Debug for Containers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Containers({})", lock(&self.0).len())
+        write!(f, "Containers({})", lock(&self.created).len())
     }
 }

@@ -17,7 +17,10 @@ pub(crate) fn live_znode(sessions: &SessionPool, claim: &Claim) -> Option<(Arc<S
 pub(crate) async fn extend(sessions: &SessionPool, root: &str, claim: &Claim) -> Result<Extension> {
     let Some((session, own)) = live_znode(sessions, claim) else { return Ok(Extension::Lost) };
     let ttl = Queue::new(&session, root, &claim.name).extend(claim, &own).await?;
-    Ok(ttl.map_or(Extension::Lost, |ttl| Extension::extended_at(ttl, own.place())))
+    match ttl {
+        Some(ttl) => Ok(Extension::extended_at(ttl, own.place())),
+        None => Ok(Extension::Lost),
+    }
 }
 
 pub(crate) async fn release(sessions: &SessionPool, root: &str, claim: &Claim) -> Result<Release> {
@@ -28,22 +31,33 @@ pub(crate) async fn release(sessions: &SessionPool, root: &str, claim: &Claim) -
     if let Some((session, own)) = &live {
         existed = Queue::new(session, root, &claim.name).remove(own).await?;
     }
+
     // A request whose response was lost may have created a znode, and a znode of an ended session may still exist.
-    if claim.unsure || (live.is_none() && (claim.place.is_some() || reserved.is_some())) {
-        let session = match reserved.or(live.map(|(session, _)| session)) {
+    let may_have_joined = claim.place.is_some() || reserved.is_some();
+    let may_have_other_znodes = claim.unsure || (may_have_joined && live.is_none());
+    if may_have_other_znodes {
+        let live_session = live.map(|(session, _)| session);
+        let session = match reserved.or(live_session) {
             Some(session) => session,
             None => sessions.any().await?,
         };
-        let queue = Queue::new(&session, root, &claim.name);
-        for own in queue.find(claim).await? {
-            if own.session_id != session.id {
-                let message = format!("znode {:?} remains until its disconnected session expires", own.name);
-                return Err(Error::new(ErrorKind::Unavailable, message));
-            }
-            existed |= queue.remove(&own).await?;
-        }
+        existed |= find_and_remove(&Queue::new(&session, root, &claim.name), claim).await?;
     }
+
     sessions.unreserve(&path);
     // A waiter has a znode too, but does not hold the lock.
     Ok(if existed && claim.token.is_some() { Release::Released } else { Release::NotHeld })
+}
+
+/// Deletes all znodes of the claim, and returns whether any existed. Fails if one belongs to another session.
+async fn find_and_remove(queue: &Queue<'_>, claim: &Claim) -> Result<bool> {
+    let mut existed = false;
+    for own in queue.find(claim).await? {
+        if own.session_id != queue.session.id {
+            let message = format!("znode {:?} remains until its disconnected session expires", own.name);
+            return Err(Error::new(ErrorKind::Unavailable, message));
+        }
+        existed |= queue.remove(&own).await?;
+    }
+    Ok(existed)
 }

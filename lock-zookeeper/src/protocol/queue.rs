@@ -8,7 +8,7 @@ use futures_util::future::try_join_all;
 use lock_core::{About, BootTime, Claim, LockName, Result};
 use zookeeper_client::CreateMode;
 
-use crate::protocol::znode_names::{ClaimZnode, by_sequence, claim_prefix, lock_path};
+use crate::protocol::znode_names::{ClaimNames, ClaimZnode, by_sequence, claim_prefix, lock_path};
 use crate::session::{Retry, Session};
 
 /// The children of a lock's znode, accessed through one session.
@@ -20,13 +20,23 @@ pub(crate) struct Queue<'a> {
 }
 
 /// A claim's znode and its data.
-pub(crate) type StoredClaim = (ClaimZnode, Vec<u8>);
+pub(crate) struct StoredClaim {
+    pub(crate) znode: ClaimZnode,
+    pub(crate) data: Vec<u8>,
+}
+
+/// Whether a write also lists the queue, in the same round trip.
+#[derive(Clone, Copy)]
+pub(super) enum Listing {
+    Include,
+    Skip,
+}
 
 /// The result of a write to a claim's znode.
 pub(super) struct Written {
     pub(super) znode: ClaimZnode,
     pub(super) sent: BootTime,
-    /// The children of the lock's znode after the write. `None` if the listing failed.
+    /// The children of the lock's znode after the write. `None` if the listing failed or was skipped.
     pub(super) children: Option<Vec<String>>,
 }
 
@@ -58,36 +68,46 @@ impl<'a> Queue<'a> {
         written.await
     }
 
-    /// Rewrites a claim's znode, and lists the queue if `list` is set. Returns `None` if the znode no longer exists.
-    pub(super) async fn rewrite(&self, about: &About, own: &ClaimZnode, list: bool) -> Result<Option<Written>> {
+    /// Rewrites a claim's znode. Returns `None` if the znode no longer exists.
+    pub(super) async fn rewrite(&self, about: &About, own: &ClaimZnode, listing: Listing) -> Result<Option<Written>> {
         let path = &self.child_path(&own.name);
         let written = self.session.request(Retry::Yes, |connection| async move {
             let sent = self.session.clock.now();
             let data = about.to_string();
             let stat = connection.client.set_data(path, data.as_bytes(), None);
-            let children = list.then(|| connection.client.list_children(&self.path));
+            let children = match listing {
+                Listing::Include => Some(connection.client.list_children(&self.path)),
+                Listing::Skip => None,
+            };
+
             let is_same = stat.await?.czxid == own.czxid;
             self.session.record_write(sent);
             let children = match children {
                 Some(children) => children.await.ok(),
                 None => None,
             };
-            Ok(is_same.then(|| Written { znode: own.clone(), sent, children }))
+            if !is_same {
+                // The claim's znode was deleted, and a later one has its name.
+                return Ok(None);
+            }
+            Ok(Some(Written { znode: own.clone(), sent, children }))
         });
         Ok(written.await?.flatten())
     }
 
     /// Rewrites a holder's znode, and returns the TTL of its new lease. Returns `None` if the znode no longer exists.
     pub(crate) async fn extend(&self, claim: &Claim, own: &ClaimZnode) -> Result<Option<Duration>> {
-        Ok(self.rewrite(&claim.about, own, false).await?.map(|written| self.session.timeout().lease(written.sent)))
+        let Some(written) = self.rewrite(&claim.about, own, Listing::Skip).await? else { return Ok(None) };
+        Ok(Some(self.session.timeout().lease(written.sent)))
     }
 
-    /// Replaces the start of a new holder's wait with the time of its grant. That is only for display, so the holder
-    /// does not wait for the write. Each extension repeats it.
+    /// Replaces the start of a new holder's wait with the time of its grant. The time is only for display, so the
+    /// holder does not wait for the response. Each extension writes the time again.
     pub(super) fn store_grant_time(&self, claim: &Claim, own: &ClaimZnode) {
         if claim.about_waiter().is_outdated_by(&claim.about)
-            && let Some(Ok(connection)) = self.session.reconnector.current()
+            && let Some(connection) = self.session.reconnector.connected()
         {
+            // Creating the future sends the request.
             drop(connection.client.set_data(&self.child_path(&own.name), claim.about.to_string().as_bytes(), None));
         }
     }
@@ -105,7 +125,9 @@ impl<'a> Queue<'a> {
         let prefix = claim_prefix(claim.owner, claim.mode);
         let mut found = Vec::new();
         for name in self.list_latest().await?.into_iter().filter(|name| name.starts_with(&prefix)) {
-            found.extend(self.read(name).await?.map(|(znode, _)| znode));
+            if let Some(stored) = self.read(name).await? {
+                found.push(stored.znode);
+            }
         }
         Ok(found)
     }
@@ -120,16 +142,18 @@ impl<'a> Queue<'a> {
 
     /// Returns the claims among the `children` of the lock's znode, oldest first.
     pub(crate) async fn order(&self, children: Vec<String>) -> Result<Vec<String>> {
-        let (mut ordered, overflowed) = by_sequence(children);
-        let overflowed = try_join_all(overflowed.into_iter().map(|name| self.read(name))).await?;
-        let mut overflowed = Vec::from_iter(overflowed.into_iter().flatten().map(|(znode, _)| znode));
-        overflowed.sort_unstable_by_key(|znode| znode.czxid);
-        ordered.extend(overflowed.into_iter().map(|znode| znode.name));
+        let ClaimNames { mut ordered, overflowed } = by_sequence(children);
+        // After an overflow, only the transactions that created the znodes show their order.
+        let found = try_join_all(overflowed.into_iter().map(|name| self.read(name))).await?;
+        let mut later = Vec::from_iter(found.into_iter().flatten());
+        later.sort_unstable_by_key(|claim| claim.znode.czxid);
+        ordered.extend(later.into_iter().map(|claim| claim.znode.name));
         Ok(ordered)
     }
 
     pub(crate) async fn read(&self, name: String) -> Result<Option<StoredClaim>> {
-        let found = self.session.get(&self.child_path(&name)).await?;
-        Ok(found.map(|(data, stat)| (ClaimZnode { session_id: stat.ephemeral_owner, czxid: stat.czxid, name }, data)))
+        let Some((data, stat)) = self.session.get(&self.child_path(&name)).await? else { return Ok(None) };
+        let znode = ClaimZnode { session_id: stat.ephemeral_owner, czxid: stat.czxid, name };
+        Ok(Some(StoredClaim { znode, data }))
     }
 }

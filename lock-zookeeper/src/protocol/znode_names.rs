@@ -25,6 +25,9 @@ const CURATOR_WRITER: &str = "__WRIT__";
 /// What comes between a reader's owner and its marker. Clients that do not know it treat the reader as a writer.
 const READ: &str = "-read";
 
+/// The server pads a sequence number with zeros to this length.
+const SEQUENCE_DIGITS: usize = 10;
+
 /// Returns the path with which to list the root. The configuration stores `/` as an empty string.
 pub(crate) fn root_path(root: &str) -> &str {
     if root.is_empty() { "/" } else { root }
@@ -32,23 +35,28 @@ pub(crate) fn root_path(root: &str) -> &str {
 
 /// Returns the path of a lock's znode. Each claim creates a child of it.
 pub(crate) fn lock_path(root: &str, name: &LockName) -> String {
+    format!("{root}/{}", escape(name))
+}
+
+/// Returns the name of a lock's znode.
+pub(crate) fn escape(name: &LockName) -> String {
     let escaped = utf8_percent_encode(name.as_str(), ESCAPED).to_string();
     // These two names are relative paths.
-    let escaped = if matches!(&*escaped, "." | "..") { escaped.replace('.', "%2E") } else { escaped };
-    format!("{root}/{escaped}")
+    if matches!(&*escaped, "." | "..") { escaped.replace('.', "%2E") } else { escaped }
 }
 
 /// Returns the lock whose znode has this name, if any.
 pub(crate) fn lock_name(znode: &str) -> Option<LockName> {
     let name = LockName::new(percent_decode_str(znode).decode_utf8().ok()?).ok()?;
     // A znode that is escaped differently belongs to no lock.
-    (lock_path("", &name)[1..] == *znode).then_some(name)
+    if escape(&name) == znode { Some(name) } else { None }
 }
 
 /// Returns the start of the name of a claim's znode. The server appends the sequence number.
 pub(crate) fn claim_prefix(owner: OwnerId, mode: Mode) -> String {
     let id = owner.to_string();
     let read = if mode == Mode::Shared { READ } else { "" };
+    // As in Curator, the ID is formatted as a UUID.
     format!("_c_{}-{}-{}-{}-{}{read}{MARKER}", &id[..8], &id[8..12], &id[12..16], &id[16..20], &id[20..])
 }
 
@@ -62,23 +70,40 @@ pub(crate) fn owner(znode: &str) -> String {
     if let Some(reader) = reader(znode) {
         return reader.to_string();
     }
-    let owner = split(znode).map_or(znode, |(owner, _, _)| owner);
+    let owner = split(znode).map_or(znode, |parts| parts.owner);
     let plain = owner.strip_prefix("_c_").unwrap_or(owner).replace('-', "");
     if plain.parse::<OwnerId>().is_ok() { plain } else { owner.to_owned() }
 }
 
-/// Splits a znode's name at its marker.
-fn split(znode: &str) -> Option<(&str, Mode, &str)> {
-    MARKERS.iter().find_map(|(marker, mode)| znode.rsplit_once(marker).map(|(owner, number)| (owner, *mode, number)))
+/// The name of a znode, split at its marker.
+struct Parts<'a> {
+    owner: &'a str,
+    /// The mode that the marker stands for.
+    mode: Mode,
+    number: &'a str,
+}
+
+fn split(znode: &str) -> Option<Parts<'_>> {
+    for (marker, mode) in MARKERS {
+        if let Some((owner, number)) = znode.rsplit_once(marker) {
+            return Some(Parts { owner, mode, number });
+        }
+    }
+    None
 }
 
 /// Returns the owner of one of our readers' znodes, or `None` for any other.
 fn reader(znode: &str) -> Option<OwnerId> {
-    znode.strip_prefix("_c_")?.rsplit_once(MARKER)?.0.strip_suffix(READ)?.replace('-', "").parse().ok()
+    let (before_marker, _) = znode.strip_prefix("_c_")?.rsplit_once(MARKER)?;
+    let uuid = before_marker.strip_suffix(READ)?;
+    uuid.replace('-', "").parse().ok()
 }
 
 pub(crate) fn mode(znode: &str) -> Mode {
-    if reader(znode).is_some() { Mode::Shared } else { split(znode).map_or(Mode::Exclusive, |(_, mode, _)| mode) }
+    if reader(znode).is_some() {
+        return Mode::Shared;
+    }
+    split(znode).map_or(Mode::Exclusive, |parts| parts.mode)
 }
 
 /// Returns whether a claim may leave another one in its position. Curator's writer does when it downgrades to a reader.
@@ -86,22 +111,39 @@ pub(crate) fn may_downgrade(znode: &str) -> bool {
     znode.contains(CURATOR_WRITER)
 }
 
-/// Returns those of `nodes` that are claims and conflict with a claim in `own` mode.
+/// Returns those of `znodes` that are claims and conflict with a claim in `own` mode.
 pub(crate) fn conflicting(znodes: &[String], own: Mode) -> impl DoubleEndedIterator<Item = &String> {
     znodes.iter().filter(move |znode| sequence(znode).is_some() && own.conflicts_with(mode(znode)))
 }
 
 /// Returns the sequence number of a claim's znode, or `None` for other data.
 fn sequence(znode: &str) -> Option<i32> {
-    let (_, _, number) = split(znode)?;
-    number.parse().ok().filter(|_| number.len() >= 10)
+    let number = split(znode)?.number;
+    if number.len() < SEQUENCE_DIGITS {
+        return None;
+    }
+    number.parse().ok()
 }
 
-/// Returns the claims that their sequence numbers put in order, and the later ones, whose numbers have overflowed.
+/// The names of the claims in a queue.
+pub(crate) struct ClaimNames {
+    /// The claims that their sequence numbers put in order.
+    pub(crate) ordered: Vec<String>,
+    /// The later claims, whose numbers have overflowed, in no particular order.
+    pub(crate) overflowed: Vec<String>,
+}
+
+impl ClaimNames {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.ordered.is_empty() && self.overflowed.is_empty()
+    }
+}
+
+/// Sorts the claims among `children` by their sequence numbers.
 ///
 /// The server's counter stops at `i32::MAX` and repeats it. Creates that overlap there get negative numbers, which
 /// repeat too.
-pub(crate) fn by_sequence(children: Vec<String>) -> (Vec<String>, Vec<String>) {
+pub(crate) fn by_sequence(children: Vec<String>) -> ClaimNames {
     let mut ordered = Vec::new();
     let mut overflowed = Vec::new();
     for znode in children {
@@ -112,7 +154,7 @@ pub(crate) fn by_sequence(children: Vec<String>) -> (Vec<String>, Vec<String>) {
         }
     }
     ordered.sort_unstable();
-    (ordered.into_iter().map(|(_, znode)| znode).collect(), overflowed)
+    ClaimNames { ordered: ordered.into_iter().map(|(_, znode)| znode).collect(), overflowed }
 }
 
 /// Identifies the znode of a claim. The core keeps it between calls, as the claim's [`Place`].
@@ -120,7 +162,7 @@ pub(crate) fn by_sequence(children: Vec<String>) -> (Vec<String>, Vec<String>) {
 pub(crate) struct ClaimZnode {
     /// The session that owns the znode. The server deletes the znode when that session ends.
     pub(crate) session_id: i64,
-    /// The transaction that created it. If the lock's znode was recreated, another claim's may have the same name.
+    /// The transaction that created the znode. The name alone is not unique once the lock's znode has been recreated.
     pub(crate) czxid: i64,
     pub(crate) name: String,
 }
@@ -170,11 +212,12 @@ mod tests {
     #[test]
     fn curator_and_kazoo_znodes_are_claims_and_other_data_is_not() {
         let own = OwnerId::random();
-        let (ours, id) = (claim_prefix(own, Mode::Exclusive) + "0000000002", own.to_string());
+        let id = own.to_string();
+        let ours = claim_prefix(own, Mode::Exclusive) + "0000000002";
         assert_eq!(ours.len(), "_c_b9bdd4a9-1cd3-4f2a-a52f-5b0ac0ea7a8b-lock-0000000002".len());
         let kazoos = format!("{id}__lock__0000000001");
         let children = [&ours, "config", "_c_x-lock-", "_c_x-lock-7", &kazoos, "x-lock-000000000x"].map(str::to_owned);
-        assert_eq!(by_sequence(children.into()).0, [&*kazoos, &ours]);
+        assert_eq!(by_sequence(children.into()).ordered, [&*kazoos, &ours]);
         assert_eq!([&kazoos, &ours].map(|znode| owner(znode)), [&*id, &id]);
         assert_eq!(owner("me-lock-0000000001"), "me");
     }
@@ -193,7 +236,7 @@ mod tests {
     #[test]
     fn the_largest_and_negative_sequence_numbers_imply_no_order() {
         let znodes = |numbers: &[i32]| Vec::from_iter(numbers.iter().map(|number| format!("x-lock-{number:010}")));
-        let (ordered, overflowed) = by_sequence(znodes(&[i32::MIN, i32::MAX - 1, i32::MAX, 0]));
+        let ClaimNames { ordered, overflowed } = by_sequence(znodes(&[i32::MIN, i32::MAX - 1, i32::MAX, 0]));
         assert_eq!(ordered, znodes(&[0, i32::MAX - 1]));
         assert_eq!(overflowed, znodes(&[i32::MIN, i32::MAX]));
     }

@@ -11,6 +11,7 @@ pub(super) async fn run(session: Weak<Session>, close_if_idle: impl Fn(&Arc<Sess
         close_if_idle(&session);
         write_if_due(&session).await;
         let interval = session.timeout().ttl() / 10;
+        // The sleep must not keep the session open.
         drop(session);
         sleep(interval).await;
     }
@@ -19,10 +20,14 @@ pub(super) async fn run(session: Weak<Session>, close_if_idle: impl Fn(&Arc<Sess
 async fn write_if_due(session: &Session) {
     let expects_handoff = session.handoff.is_expected();
     let sent = session.clock.now();
-    if session.timeout().is_due(sent, expects_handoff)
-        && let Some(Ok(connection)) = session.reconnector.current()
-        && let Ok(Ok(())) = timeout(session.request_timeout(), connection.response(connection.barrier())).await
-    {
+    if !session.timeout().is_due(sent, expects_handoff) {
+        return;
+    }
+    let Some(connection) = session.reconnector.connected() else { return };
+    let Ok(response) = timeout(session.request_timeout(), connection.response(connection.barrier())).await else {
+        return;
+    };
+    if response.is_ok() {
         session.record_write(sent);
     }
 }

@@ -46,8 +46,15 @@ impl Negotiator {
     /// Returns how much of the `wanted` timeout every reachable server grants, if a recent survey shows that.
     pub(crate) fn capped(&self, wanted: Duration) -> Option<Duration> {
         let Survey { requested, lowest, at } = (*lock(&self.last_survey))?;
-        let is_known = wanted <= lowest || lowest < requested;
-        (is_known && self.ensemble.clock.now().since(at) < SURVEY_VALIDITY).then_some(lowest.min(wanted))
+        // If every server granted the requested timeout, the survey says nothing about longer ones.
+        let has_found_limit = lowest < requested;
+        if wanted > lowest && !has_found_limit {
+            return None;
+        }
+        if self.ensemble.clock.now().since(at) >= SURVEY_VALIDITY {
+            return None;
+        }
+        Some(lowest.min(wanted))
     }
 
     /// Requests at least the `wanted` timeout from each server, and records the lowest that one grants. Fails if no
@@ -61,23 +68,25 @@ impl Negotiator {
         if let Some(lowest) = probes.iter().flatten().map(Connection::timeout).min() {
             *lock(&self.last_survey) = Some(Survey { requested, lowest, at: self.ensemble.clock.now() });
         }
-        survey_error(&probes).map_or(Ok(probes), Err)
+        let has_writable = probes.iter().flatten().any(|probe| !probe.is_read_only());
+        if has_writable { Ok(probes) } else { Err(survey_error(&probes)) }
     }
 }
 
-/// Returns the cause if a survey found no server that accepts writes.
-fn survey_error(probes: &[Result<Connection>]) -> Option<Error> {
-    if probes.iter().flatten().any(|probe| !probe.is_read_only()) {
-        return None;
-    }
+/// Returns the error of a survey that found no server that accepts writes.
+fn survey_error(probes: &[Result<Connection>]) -> Error {
     let errors = Vec::from_iter(probes.iter().filter_map(|probe| probe.as_ref().err()));
     if let Some(&fatal) = errors.iter().find(|error| error.kind() != ErrorKind::Unavailable) {
-        return Some(fatal.clone());
+        return fatal.clone();
     }
-    let read_only = (errors.len() < probes.len()).then(|| "the reachable servers are read-only: no quorum".to_owned());
-    let read_only = read_only.map(|message| Error::new(ErrorKind::Unavailable, message));
-    let causes = Vec::from_iter(read_only.iter().chain(errors));
-    Some(Error::summary(Vec::from_iter(causes.iter().map(ToString::to_string)).join("; "), causes))
+
+    let read_only = Error::new(ErrorKind::Unavailable, "the reachable servers are read-only: no quorum");
+    let mut causes = errors;
+    if probes.iter().any(Result::is_ok) {
+        causes.insert(0, &read_only);
+    }
+    let message = Vec::from_iter(causes.iter().map(ToString::to_string)).join("; ");
+    Error::summary(message, causes)
 }
 
 /// Runs one request per server concurrently, and gives up on the slow ones soon after the first usable response. That
@@ -87,10 +96,11 @@ pub(crate) async fn gather<T>(
     is_usable: impl Fn(&T) -> bool,
 ) -> Vec<Result<T>> {
     let majority = requests.len() / 2 + 1;
-    let usable = &watch::Sender::new(0);
+    let usable_count = &watch::Sender::new(0);
     let is_usable = &is_usable;
-    let after = |responses: usize, delay: Duration| async move {
-        let _ = usable.subscribe().wait_for(|usable| *usable >= responses).await;
+    // Waits for this many usable responses, and then for the delay.
+    let give_up_after = |responses: usize, delay: Duration| async move {
+        let _ = usable_count.subscribe().wait_for(|count| *count >= responses).await;
         sleep(delay).await;
         Err(Error::new(ErrorKind::Unavailable, "no response, although other servers responded"))
     };
@@ -98,10 +108,12 @@ pub(crate) async fn gather<T>(
         let response = tokio::select! {
             biased;
             response = request => response,
-            late = after(majority, HEDGE_DELAY) => late,
-            late = after(1, HEDGE_DELAY * 2) => late,
+            error = give_up_after(majority, HEDGE_DELAY) => error,
+            error = give_up_after(1, HEDGE_DELAY * 2) => error,
         };
-        usable.send_modify(|usable| *usable += usize::from(response.as_ref().is_ok_and(is_usable)));
+        if response.as_ref().is_ok_and(is_usable) {
+            usable_count.send_modify(|count| *count += 1);
+        }
         response
     });
     join_all(responses).await

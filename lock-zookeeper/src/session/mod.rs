@@ -55,6 +55,12 @@ pub(crate) enum Retry {
     No,
 }
 
+/// The result of creating a znode whose parent exists.
+enum Creation {
+    Created { czxid: i64 },
+    AlreadyExists,
+}
+
 impl Session {
     pub(crate) fn new(connection: Connection, ensemble: &Arc<Ensemble>, dialer: &Dialer) -> Self {
         let id = connection.client.session_id().0;
@@ -73,12 +79,12 @@ impl Session {
     }
 
     pub(crate) fn is_connected(&self) -> bool {
-        matches!(self.reconnector.current(), Some(Ok(_)))
+        self.reconnector.connected().is_some()
     }
 
     /// Returns whether the session has expired or was abandoned. Its claims are then lost.
     pub(crate) fn has_ended(&self) -> bool {
-        matches!(self.reconnector.current(), Some(Err(_))) || self.reconnecting.is_finished()
+        self.reconnector.has_ended() || self.reconnecting.is_finished()
     }
 
     /// Locks the session's timeout, from which the TTL of each lease is computed.
@@ -104,12 +110,15 @@ impl Session {
     pub(crate) fn lease_without_write(&self) -> Option<Duration> {
         let mut timeout = self.timeout();
         let now = self.clock.now();
-        (timeout.has_recent_write(now) && timeout.can_be_extended(now, timeout.ttl_at(now))).then(|| timeout.lease(now))
+        if !timeout.has_recent_write(now) || !timeout.can_be_extended(now, timeout.ttl_at(now)) {
+            return None;
+        }
+        Some(timeout.lease(now))
     }
 
     /// Drops this reference, and waits briefly for the session to close.
     pub(crate) async fn close(self: Arc<Self>) {
-        let closed = self.reconnector.current().and_then(Result::ok).map(|connection| connection.disconnected());
+        let closed = self.reconnector.connected().map(|connection| connection.disconnected());
         drop(self);
         if let Some(closed) = closed {
             let _ = timeout(CLOSE_TIMEOUT, closed).await;
@@ -127,7 +136,7 @@ impl Session {
         F: Future<Output = Result<T, ClientError>>,
     {
         let mut last_error = String::new();
-        let response = async {
+        let attempts = async {
             loop {
                 let connection = self.reconnector.connection().await?;
                 match connection.response(send(Arc::clone(&connection))).await {
@@ -140,17 +149,19 @@ impl Session {
                 sleep(BACKOFF).await;
             }
         };
+
         let limit = self.reconnector.ensemble.timeouts.response();
-        let response = timeout(limit, response).await;
+        let finished = timeout(limit, attempts).await;
         self.touch();
-        if matches!(response, Ok(Ok(_))) {
-            report_progress();
-        }
-        response.unwrap_or_else(|_| {
+        let Ok(response) = finished else {
             let state = if self.is_connected() { "" } else { " while reconnecting" };
             let message = format!("request timed out after {limit:?}{state}{last_error}");
-            Err(Error::new(ErrorKind::Unavailable, message))
-        })
+            return Err(Error::new(ErrorKind::Unavailable, message));
+        };
+        if response.is_ok() {
+            report_progress();
+        }
+        response
     }
 
     /// Retries a read while the session lives, until it has failed for the timeout of a request.
@@ -161,7 +172,8 @@ impl Session {
                 Err(error) if error.kind() == ErrorKind::Unavailable && !self.has_ended() => error,
                 result => return result,
             };
-            if first_failure.get_or_insert_with(Instant::now).elapsed() >= self.request_timeout() {
+            let failing_since = *first_failure.get_or_insert_with(Instant::now);
+            if failing_since.elapsed() >= self.request_timeout() {
                 return Err(error);
             }
             sleep(BACKOFF).await;
@@ -171,19 +183,24 @@ impl Session {
     /// Creates a container znode and its ancestors. Returns its `czxid` if this call created it.
     pub(crate) async fn create_container(&self, path: &str) -> Result<Option<i64>> {
         let options = &CreateMode::Container.with_acls(self.acls);
+        // A stack, with `path` at the bottom and its missing ancestors above it.
         let mut missing = vec![path];
         while let Some(next) = missing.pop() {
             let created = self.request(Retry::Yes, |connection| async move {
                 match connection.client.create(next, &[], options).await {
-                    Err(ClientError::NodeExists) => Ok(None),
-                    created => created.map(|(stat, _)| Some(stat.czxid)),
+                    Ok((stat, _)) => Ok(Creation::Created { czxid: stat.czxid }),
+                    Err(ClientError::NodeExists) => Ok(Creation::AlreadyExists),
+                    Err(error) => Err(error),
                 }
             });
-            match (created.await?, next.rsplit_once('/')) {
-                (Some(czxid), _) if missing.is_empty() => return Ok(czxid),
-                (Some(_), _) => {}
-                (None, Some((parent, _))) if !parent.is_empty() => missing.extend([next, parent]),
-                (None, _) => break,
+            match created.await? {
+                Some(Creation::Created { czxid }) if next == path => return Ok(Some(czxid)),
+                Some(_) => {}
+                // The parent is missing: create it first, and then retry.
+                None => match next.rsplit_once('/') {
+                    Some((parent, _)) if !parent.is_empty() => missing.extend([next, parent]),
+                    _ => break,
+                },
             }
         }
         Ok(None)

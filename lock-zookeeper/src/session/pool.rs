@@ -35,7 +35,7 @@ struct State {
 }
 
 /// Resolves when another session is in the pool. Sessions are opened one at a time, since only the granted timeout
-/// shows which TTLs can share one, and in a task, since the first caller may be cancelled.
+/// shows which TTLs can share one. A dedicated task opens each, since the first caller may be cancelled.
 type Opening = Shared<BoxFuture<'static, Result<()>>>;
 
 #[derive(Debug)]
@@ -48,18 +48,47 @@ struct Entry {
     is_spare: bool,
 }
 
+/// Why a session is opened.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Claim,
+    /// For a preflight check or a read.
+    Spare,
+}
+
+/// The session that a claim is assigned to.
+pub(crate) struct Reservation {
+    pub(crate) session: Arc<Session>,
+    /// Whether the claim has just been assigned. If not, it may already have a znode in the session.
+    pub(crate) is_new: bool,
+}
+
 impl Entry {
     /// Returns whether a new session with the `wanted` timeout would be granted the same timeout as this one.
     fn serves(&self, wanted: Duration) -> bool {
         let granted = self.session.timeout().duration();
-        // A server clamps the timeout to its minimum and maximum.
-        [Ordering::Equal, self.wanted.cmp(&granted)].contains(&wanted.cmp(&granted))
+        match granted.cmp(&self.wanted) {
+            Ordering::Equal => wanted == granted,
+            // The server has granted its maximum, as it would for any longer timeout.
+            Ordering::Less => wanted >= granted,
+            // The server has granted its minimum, as it would for any shorter timeout.
+            Ordering::Greater => wanted <= granted,
+        }
     }
 
     /// Returns the session, and keeps it from being closed as idle.
     fn session(&self) -> Arc<Session> {
         self.session.touch();
         Arc::clone(&self.session)
+    }
+}
+
+impl State {
+    fn remove_if_idle(&mut self, session: &Arc<Session>) {
+        // The pool and the heartbeat hold two references. A third belongs to a caller that awaits a response.
+        if session.is_idle() && Arc::strong_count(session) == 2 {
+            self.entries.retain(|entry| !Arc::ptr_eq(&entry.session, session));
+        }
     }
 }
 
@@ -97,33 +126,33 @@ impl SessionPool {
         loop {
             let opening = {
                 let mut state = self.lock_and_prune();
-                if let Some(entry) = state.entries.iter().min_by_key(|entry| !entry.session.is_connected()) {
+                let connected = state.entries.iter().find(|entry| entry.session.is_connected());
+                if let Some(entry) = connected.or(state.entries.first()) {
                     return Ok(entry.session());
                 }
-                self.open(&mut state, wanted, true)
+                self.open(&mut state, wanted, Purpose::Spare)
             };
             opening.await?;
         }
     }
 
     /// Assigns the claim with this path to a session, until [`unreserve`](Self::unreserve) or the session's end.
-    /// Also returns whether the assignment is new. If not, the claim may already have a znode in that session.
-    pub(crate) async fn reserve(&self, path: &str, ttl: Duration) -> Result<(Arc<Session>, bool)> {
+    pub(crate) async fn reserve(&self, path: &str, ttl: Duration) -> Result<Reservation> {
         let wanted = SessionTimeout::needed_for(ttl);
         loop {
             let opening = {
                 let mut state = self.lock_and_prune();
                 if let Some(entry) = state.entries.iter().find(|entry| entry.budget.contains(path)) {
-                    return Ok((entry.session(), false));
+                    return Ok(Reservation { session: entry.session(), is_new: false });
                 }
                 Budget::check(state.entries.iter().map(|entry| &entry.budget), path)?;
                 let fits = |entry: &&mut Entry| entry.budget.has_room(path) && entry.serves(wanted);
                 if let Some(entry) = state.entries.iter_mut().find(fits) {
                     entry.budget.insert(path);
                     entry.is_spare = false;
-                    return Ok((entry.session(), true));
+                    return Ok(Reservation { session: entry.session(), is_new: true });
                 }
-                self.open(&mut state, wanted, false)
+                self.open(&mut state, wanted, Purpose::Claim)
             };
             opening.await?;
             report_progress();
@@ -148,7 +177,8 @@ impl SessionPool {
             let mut state = self.lock_and_prune();
             if state.entries.is_empty() && state.opening.is_none() {
                 session.timeout().clear_leases();
-                return self.insert(&mut state, session, wanted, true);
+                self.insert(&mut state, session, wanted, Purpose::Spare);
+                return;
             }
         }
         session.close().await;
@@ -160,10 +190,14 @@ impl SessionPool {
         join_all(state.entries.into_iter().map(|entry| entry.session.close())).await;
     }
 
-    fn open(&self, state: &mut State, wanted: Duration, is_spare: bool) -> Opening {
-        if let Some(opening) = state.opening.as_ref().filter(|opening| opening.peek().is_none()) {
+    /// Starts to open a session, unless one is already being opened.
+    fn open(&self, state: &mut State, wanted: Duration, purpose: Purpose) -> Opening {
+        if let Some(opening) = &state.opening
+            && opening.peek().is_none()
+        {
             return opening.clone();
         }
+
         let spares = state.entries.extract_if(.., |entry| entry.is_spare);
         let close_spares = join_all(spares.map(|entry| entry.session.close()));
         let sessions = self.clone();
@@ -171,12 +205,15 @@ impl SessionPool {
             close_spares.await;
             let session = sessions.connect(wanted).await;
             let mut state = lock(&sessions.state);
-            if state.opening.take().is_none() {
+            // `close` resets the whole state.
+            let was_closed = state.opening.take().is_none();
+            if was_closed {
                 return Err(Error::new(ErrorKind::Unavailable, "the backend was closed"));
             }
-            sessions.insert(&mut state, Arc::new(session?), wanted, is_spare);
+            sessions.insert(&mut state, Arc::new(session?), wanted, purpose);
             Ok(())
         });
+
         let opening = task.map(|opened| {
             let opened = opened.unwrap_or_else(|stopped| Err(Error::new(ErrorKind::Unavailable, stopped.to_string())));
             // Every call gets its session before it changes a lock.
@@ -192,15 +229,15 @@ impl SessionPool {
         Ok(Session::new(connection, &self.ensemble, &dialer))
     }
 
-    fn insert(&self, state: &mut State, session: Arc<Session>, wanted: Duration, is_spare: bool) {
+    fn insert(&self, state: &mut State, session: Arc<Session>, wanted: Duration, purpose: Purpose) {
         let weak_state = Arc::downgrade(&self.state);
-        tokio::spawn(heartbeat::run(Arc::downgrade(&session), move |session| {
-            let Some(state) = weak_state.upgrade() else { return };
-            // The pool and the heartbeat hold two references. A third belongs to a caller that awaits a response.
-            let is_idle = || session.is_idle() && Arc::strong_count(session) == 2;
-            lock(&state).entries.retain(|entry| !Arc::ptr_eq(&entry.session, session) || !is_idle());
-        }));
-        state.entries.push(Entry { session, wanted, budget: Budget::default(), is_spare });
+        let close_if_idle = move |session: &Arc<Session>| {
+            if let Some(state) = weak_state.upgrade() {
+                lock(&state).remove_if_idle(session);
+            }
+        };
+        tokio::spawn(heartbeat::run(Arc::downgrade(&session), close_if_idle));
+        state.entries.push(Entry { session, wanted, budget: Budget::default(), is_spare: purpose == Purpose::Spare });
     }
 
     fn select(&self, matches: impl Fn(&Entry) -> bool) -> Option<Arc<Session>> {

@@ -13,9 +13,9 @@ use tokio::time::{sleep, timeout};
 use zookeeper_client::Error::SessionExpired;
 use zookeeper_client::SessionInfo;
 
-use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::server_selection::Ensemble;
+use crate::connection::{Connection, Route};
 use crate::error::classify;
 use crate::session::timeout_and_ttl::SessionTimeout;
 
@@ -46,21 +46,26 @@ impl Reconnector {
         lock(&self.timeout)
     }
 
-    /// Returns the connection, or why the session has ended. Returns `None` while reconnecting.
-    pub(crate) fn current(&self) -> Option<Result<Arc<Connection>>> {
+    /// Returns the connection, unless the session is reconnecting or has ended.
+    pub(crate) fn connected(&self) -> Option<Arc<Connection>> {
         match &*self.state.borrow() {
-            State::Connected(connection) => connection.is_connected().then(|| Ok(Arc::clone(connection))),
-            State::Reconnecting => None,
-            State::Ended(error) => Some(Err(error.clone())),
+            State::Connected(connection) if connection.is_connected() => Some(Arc::clone(connection)),
+            _ => None,
         }
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        matches!(*self.state.borrow(), State::Ended(_))
     }
 
     /// Waits until the session is connected or has ended.
     pub(crate) async fn connection(&self) -> Result<Arc<Connection>> {
         let mut state = self.state.subscribe();
         loop {
-            if let Some(current) = self.current() {
-                return current;
+            match &*self.state.borrow() {
+                State::Connected(connection) if connection.is_connected() => return Ok(Arc::clone(connection)),
+                State::Ended(error) => return Err(error.clone()),
+                State::Connected(_) | State::Reconnecting => {}
             }
             // This cannot fail: `self` owns the sender.
             let _ = state.changed().await;
@@ -75,21 +80,28 @@ impl Reconnector {
                 _ => return,
             };
             connection.disconnected().await;
+
             self.state.send_replace(State::Reconnecting);
             self.ensemble.mark_suspect(connection.route.server);
             let previous = self.ensemble.servers[connection.route.server].to_string();
             let session = connection.client.session().clone();
             drop(connection);
-            // Longer than the session timeout, since a new leader restarts that.
+
+            // The client tries for longer than the session timeout, which restarts when a new leader is elected.
             let limit = self.timeout().duration() * 7 / 5;
             let expired = |_| Err(classify(SessionExpired));
             let resumed = timeout(limit, self.reconnect(&session)).await.unwrap_or_else(expired);
             let Ensemble { servers, log, .. } = &*self.ensemble;
-            match &resumed {
-                Ok(connection) => log.reconnected(&previous, &servers[connection.route.server].to_string()),
-                Err(error) => log.session_lost(&previous, error),
+            match resumed {
+                Ok(connection) => {
+                    log.reconnected(&previous, &servers[connection.route.server].to_string());
+                    self.state.send_replace(State::Connected(Arc::new(connection)));
+                }
+                Err(error) => {
+                    log.session_lost(&previous, &error);
+                    self.state.send_replace(State::Ended(error));
+                }
             }
-            self.state.send_replace(resumed.map(Arc::new).map_or_else(State::Ended, State::Connected));
         }
     }
 
@@ -107,21 +119,16 @@ impl Reconnector {
 
     /// Returns `None` if a retry may succeed. An error ends the session.
     async fn try_reconnect(&self, session: &SessionInfo, is_first: bool) -> Result<Option<Connection>> {
-        let Ensemble { servers, clock, .. } = &*self.ensemble;
         let wanted = self.timeout().duration();
-        let leased = self.timeout().leased(clock.now());
-        let connect = |dialer: Dialer| async move { self.ensemble.connect(&dialer, wanted, leased).await };
-        // A session must keep its password in the `digest` scheme, where that is a part of the identity that owns its
-        // znodes.
-        let probed = if self.dialer.access.uses_sasl {
-            self.ensemble.with_dialer(wanted, connect).await
-        } else {
-            connect(self.dialer.clone()).await.map(|probe| (self.dialer.clone(), probe))
+        let (dialer, probe) = match self.open_probe(wanted).await {
+            Ok(opened) => opened,
+            Err(error) => {
+                // Rejected credentials are retried too, since they may be in the middle of a rotation.
+                self.ensemble.log.failed(&error);
+                return Ok(None);
+            }
         };
-        // Rejected credentials are retried too, since they may be in the middle of a rotation.
-        let Ok((dialer, probe)) = probed.inspect_err(|error| self.ensemble.log.failed(error)) else { return Ok(None) };
         let route = probe.route.clone();
-        let server = route.server;
         let granted = probe.timeout().min(wanted);
         if is_first {
             // Not waiting saves a round trip, but needs a second connection, which `maxClientCnxns` may not allow.
@@ -129,26 +136,57 @@ impl Reconnector {
         } else {
             probe.close().await;
         }
-        if !self.timeout().try_shorten(granted, clock.now()) {
+
+        let covers_leases = self.timeout().try_shorten(granted, self.ensemble.clock.now());
+        if !covers_leases {
             return Ok(None);
         }
+        self.resume(&dialer, session, route, granted).await
+    }
+
+    /// Opens a throwaway session on a server whose timeout covers every lease. Also returns the settings that worked.
+    async fn open_probe(&self, wanted: Duration) -> Result<(Dialer, Connection)> {
+        let leased = self.timeout().leased(self.ensemble.clock.now());
+        let connect = |dialer: Dialer| async move { self.ensemble.connect(&dialer, wanted, leased).await };
+        if self.dialer.access.uses_sasl {
+            return self.ensemble.with_dialer(wanted, connect).await;
+        }
+        // The session keeps its old credentials: in the `digest` scheme, the password is a part of the identity that
+        // owns the session's znodes.
+        let probe = connect(self.dialer.clone()).await?;
+        Ok((self.dialer.clone(), probe))
+    }
+
+    /// Moves the session to the server that has `granted` this timeout. Returns `None` if a retry may succeed.
+    async fn resume(
+        &self,
+        dialer: &Dialer,
+        session: &SessionInfo,
+        route: Route,
+        granted: Duration,
+    ) -> Result<Option<Connection>> {
+        let server = route.server;
         let connection = match dialer.resume(session).connect(route, granted).await {
-            Err(error) if error != SessionExpired => {
+            Ok(connection) => connection,
+            Err(SessionExpired) => return Err(classify(SessionExpired)),
+            Err(_) => {
                 self.ensemble.mark_suspect(server);
                 return Ok(None);
             }
-            connection => connection.map_err(classify)?,
         };
-        // Closing the session would release its locks before their holders know.
+
+        // An early return must only disconnect. Closing the session would release its locks before their holders know.
         let keep_session = connection.disconnect_on_drop();
-        if !self.timeout().try_shorten(connection.timeout(), connection.requested_at) {
+        let covers_leases = self.timeout().try_shorten(connection.timeout(), connection.requested_at);
+        if !covers_leases {
             let message = format!(
                 "{} shortened the session to {:?}; servers behind one address need the same maxSessionTimeout",
-                servers[server],
+                self.ensemble.servers[server],
                 connection.timeout(),
             );
             return Err(Error::new(ErrorKind::Unavailable, message));
         }
+
         // This server may lag behind the previous one, or follow a leader that has lost its quorum.
         if connection.response(connection.barrier()).await.is_err() {
             return Ok(None);

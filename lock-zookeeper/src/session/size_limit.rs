@@ -7,8 +7,10 @@ use std::fmt;
 
 use lock_core::{Error, ErrorKind, Result};
 
+const MIB: usize = 1024 * 1024;
+
 /// A quarter of the default `jute.maxbuffer`.
-const SESSION_BYTES: usize = 256 << 10;
+const SESSION_BYTES: usize = MIB / 4;
 
 /// About half of the sessions that the default `maxClientCnxns` allows on one server.
 const CLIENT_BYTES: usize = 32 * SESSION_BYTES;
@@ -32,11 +34,12 @@ impl Budget {
             let message = format!("invalid znode path of {} bytes: expected at most {SESSION_BYTES}", size(path));
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
-        if budgets.map(|budget| budget.bytes).sum::<usize>() + size(path) > CLIENT_BYTES {
+        let used: usize = budgets.map(|budget| budget.bytes).sum();
+        if used + size(path) > CLIENT_BYTES {
             let message = format!(
                 "too many locks: the znode paths of one client are limited to {} MiB; release locks, shorten the \
                  names or the root, or use more clients",
-                CLIENT_BYTES >> 20,
+                CLIENT_BYTES / MIB,
             );
             return Err(Error::new(ErrorKind::Denied, message));
         }

@@ -7,7 +7,8 @@ use lock_core::internal::pop_front_if;
 
 /// The largest fraction of the session timeout that a lease may have. The client requests a timeout that exceeds the
 /// TTL by the same ratio, so that an extension after a third of the TTL can grant the whole TTL again.
-const TTL_RATIO: (u32, u32) = (3, 5);
+const TTL_NUMERATOR: u32 = 3;
+const TTL_DENOMINATOR: u32 = 5;
 
 /// The shortest timeout that the client requests. Servers rarely allow less, and with less, a late extension would
 /// grant less than the minimum TTL.
@@ -27,10 +28,16 @@ pub(crate) struct SessionTimeout {
     timeout: Duration,
     /// When the timeout started. A new session needs no proof, since the leader itself creates it.
     since: BootTime,
-    /// When later writes were sent, and when they were acknowledged.
-    writes: VecDeque<(BootTime, BootTime)>,
+    /// The later writes, which no other write has confirmed yet. The oldest is first.
+    writes: VecDeque<Write>,
     /// When the last lease that was granted on the session expires.
     leased_until: BootTime,
+}
+
+#[derive(Debug)]
+struct Write {
+    sent: BootTime,
+    acknowledged: BootTime,
 }
 
 impl SessionTimeout {
@@ -81,24 +88,26 @@ impl SessionTimeout {
 
     /// Returns the longest TTL that a session timeout allows.
     pub(crate) fn ttl_for(timeout: Duration) -> Duration {
-        Duration::from_millis((timeout * TTL_RATIO.0 / TTL_RATIO.1).as_millis() as u64)
+        let exact = timeout * TTL_NUMERATOR / TTL_DENOMINATOR;
+        Duration::from_millis(exact.as_millis() as u64)
     }
 
     /// Returns the session timeout that a TTL needs.
     pub(crate) fn needed_for(ttl: Duration) -> Duration {
-        // The server counts whole milliseconds.
-        Duration::from_millis((ttl * TTL_RATIO.1 / TTL_RATIO.0).as_millis() as u64 + 1).clamp(MIN_TIMEOUT, MAX_TIMEOUT)
+        let exact = ttl * TTL_DENOMINATOR / TTL_NUMERATOR;
+        // The server counts whole milliseconds, and the timeout must not be rounded down.
+        Duration::from_millis(exact.as_millis() as u64 + 1).clamp(MIN_TIMEOUT, MAX_TIMEOUT)
     }
 
     /// Records a write that has just been acknowledged.
     pub(crate) fn record_write(&mut self, sent: BootTime, now: BootTime) {
-        let is_proof = |(_, acknowledged): &(BootTime, BootTime)| sent.since(*acknowledged) >= self.timeout / 4;
-        while let Some((write, _)) = pop_front_if(&mut self.writes, is_proof) {
-            self.since = self.since.max(write);
+        let is_confirmed = |earlier: &Write| sent.since(earlier.acknowledged) >= self.timeout / 4;
+        while let Some(confirmed) = pop_front_if(&mut self.writes, is_confirmed) {
+            self.since = self.since.max(confirmed.sent);
         }
         // A sample of the writes is precise enough, and keeps the list short at any write rate.
-        if self.writes.back().is_none_or(|(last, _)| sent.since(*last) >= self.timeout / 50) {
-            self.writes.push_back((sent, now));
+        if self.writes.back().is_none_or(|last| sent.since(last.sent) >= self.timeout / 50) {
+            self.writes.push_back(Write { sent, acknowledged: now });
         }
     }
 
@@ -108,9 +117,9 @@ impl SessionTimeout {
     }
 
     /// Returns whether a lease with `remaining` time can be extended before it expires. That requires a write at least
-    /// a quarter of the timeout after an earlier one.
+    /// a quarter of the timeout after an earlier one. This allows a third, to leave a margin.
     pub(crate) fn can_be_extended(&self, now: BootTime, remaining: Duration) -> bool {
-        let written = self.writes.front().map_or(now, |(_, acknowledged)| *acknowledged);
+        let written = self.writes.front().map_or(now, |oldest| oldest.acknowledged);
         written + self.timeout / 3 <= now + remaining
     }
 
@@ -119,15 +128,17 @@ impl SessionTimeout {
         self.since_last_write(now) < self.timeout / 10
     }
 
-    /// Returns whether the next lease needs a heartbeat now to get the whole TTL. That is sooner before a handoff, in
-    /// which a waiter acquires without a write, and while a holder depends on the whole TTL to survive an outage.
+    /// Returns whether the next lease needs a heartbeat now to get the whole TTL. Heartbeats are more frequent before
+    /// a handoff, in which a waiter acquires without a write, and while a holder needs the whole TTL to survive an
+    /// outage.
     pub(crate) fn is_due(&self, now: BootTime, expects_handoff: bool) -> bool {
         let is_urgent = expects_handoff || !self.leased(now).is_zero();
-        self.since_last_write(now) >= self.timeout / if is_urgent { 20 } else { 5 }
+        let interval = if is_urgent { self.timeout / 20 } else { self.timeout / 5 };
+        self.since_last_write(now) >= interval
     }
 
     fn since_last_write(&self, now: BootTime) -> Duration {
-        now.since(self.writes.back().map_or(self.since, |(sent, _)| *sent))
+        now.since(self.writes.back().map_or(self.since, |last| last.sent))
     }
 }
 
@@ -171,14 +182,18 @@ mod tests {
 
     #[test]
     fn can_be_extended_predicts_whether_a_late_extension_adds_time() {
-        for (idle, delay) in (0..50).flat_map(|idle| (0..20).map(move |delay| (idle, delay))) {
-            let (mut timeout, now) = (timeout(), at(idle + delay));
-            timeout.record_write(at(idle), at(idle));
-            let remaining = ttl_after_write(&mut timeout, now, now);
-            let late = now + remaining.saturating_sub(Duration::from_secs(4));
-            let can_be_extended = timeout.can_be_extended(now, remaining);
-            let gains = late + ttl_after_write(&mut timeout, late, late) > now + remaining + Duration::from_secs(10);
-            assert_eq!(can_be_extended, gains, "{remaining:?} remaining after {idle} s and {delay} s");
+        for idle in 0..50 {
+            for delay in 0..20 {
+                let mut timeout = timeout();
+                let now = at(idle + delay);
+                timeout.record_write(at(idle), at(idle));
+                let remaining = ttl_after_write(&mut timeout, now, now);
+                let late = now + remaining.saturating_sub(Duration::from_secs(4));
+                let can_be_extended = timeout.can_be_extended(now, remaining);
+                let gains =
+                    late + ttl_after_write(&mut timeout, late, late) > now + remaining + Duration::from_secs(10);
+                assert_eq!(can_be_extended, gains, "{remaining:?} remaining after {idle} s and {delay} s");
+            }
         }
     }
 
