@@ -2,8 +2,8 @@
 //!
 //! A process that waits for a synchronous standby does not notice a closed socket, so retries would use up
 //! `max_connections`. A cancel request is no remedy: a client may exit before it sends one, and PgBouncer 1.18 can
-//! crash if it exits just after. Instead each statement states its timeout, and each new connection cancels those that
-//! have exceeded theirs. Their commits become visible, but no client relies on them.
+//! crash if it exits just after. Instead, each statement carries its timeout in a comment, and each new connection
+//! cancels the statements that have exceeded it. Their commits become visible, but no client relies on them.
 use std::time::Duration;
 
 /// Cancels the expired statements of this role.

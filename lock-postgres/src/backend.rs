@@ -1,3 +1,4 @@
+//! The `Backend` implementation and its capabilities.
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,7 +81,9 @@ impl Backend for PostgresBackend {
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        Ok(inspect::holders(&self.dispatcher, &self.dialer.config.schema, name, Some(1)).await?.pop())
+        let limit = Some(1);
+        let mut holders = inspect::holders(&self.dispatcher, &self.dialer.config.schema, name, limit).await?;
+        Ok(holders.pop())
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
@@ -124,7 +127,7 @@ impl Backend for PostgresBackend {
     }
 
     async fn quick_preflight(&self, _: Duration) -> Vec<Finding> {
-        preflight::essential_checks(self, &self.dialer, &self.dispatcher, true).await
+        preflight::essential_checks(self, &self.dialer, &self.dispatcher, preflight::Depth::Quick).await
     }
 
     async fn close(&self) {

@@ -1,3 +1,4 @@
+//! The typed configuration.
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -55,7 +56,7 @@ impl PostgresConfig {
     pub(crate) fn at(endpoints: Vec<Endpoint>, database: String) -> Self {
         Self {
             endpoints,
-            // It defaults to the user, which may be a misplaced password.
+            // The name is a secret because it defaults to the user, which may be a misplaced password.
             database: Secret::new(database),
             user: None,
             password: None,
@@ -159,9 +160,20 @@ impl PostgresConfig {
     /// Returns the SQL that creates the schema, for an administrator or a migration tool. It also grants the necessary
     /// permissions to `role`, or by default to the configured user.
     pub fn schema_sql(&self, role: Option<&str>) -> String {
-        let role = role.or(self.user.as_ref().map(Secret::expose));
-        let grants = role.map(|role| self.schema.grants(role)).unwrap_or_default();
-        self.schema.definition(Part::Everything, true) + &grants
+        let mut sql = self.schema.create_schema() + &self.schema.create_objects(Part::Everything);
+        let configured_user = self.user.as_ref().map(Secret::expose);
+        if let Some(role) = role.or(configured_user) {
+            sql += &self.schema.grants(role);
+        }
+        sql
+    }
+
+    pub(crate) fn has_tcp(&self) -> bool {
+        self.endpoints.iter().any(|endpoint| matches!(endpoint, Endpoint::Tcp(_)))
+    }
+
+    pub(crate) fn has_unix_socket(&self) -> bool {
+        self.endpoints.iter().any(|endpoint| matches!(endpoint, Endpoint::Unix(_)))
     }
 }
 

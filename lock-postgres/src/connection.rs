@@ -10,12 +10,11 @@ use lock_core::{Error, ErrorKind, Result};
 use lock_net::StreamStatus;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
-use tokio_postgres::types::ToSql;
 use tokio_postgres::{AsyncMessage, Client, Notification, Row};
 
 use crate::abandoned_statements;
 use crate::error::classify;
-use crate::statement::Statement;
+use crate::statement::{Parameter, Statement};
 use crate::transport::Transport;
 
 /// How long a dropped connection may take to close in an orderly way.
@@ -25,6 +24,9 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_PREPARED: usize = 8;
 
 pub(crate) type Notifications = mpsc::UnboundedSender<Notification>;
+
+/// The half of a tokio-postgres connection that performs the I/O.
+type Socket = tokio_postgres::Connection<Transport, Transport>;
 
 /// A connection that executes one statement at a time, so that a warning belongs to a known statement.
 pub(crate) struct Connection {
@@ -49,7 +51,8 @@ impl Connection {
     pub(crate) fn new(
         server: Arc<str>,
         status: StreamStatus,
-        (client, mut socket): (Client, tokio_postgres::Connection<Transport, Transport>),
+        client: Client,
+        mut socket: Socket,
         notifications: Option<Notifications>,
     ) -> (Self, impl Future<Output = ()>) {
         let is_unreplicated = Arc::new(AtomicBool::new(false));
@@ -66,21 +69,12 @@ impl Connection {
             _on_drop: on_drop,
         };
         let task = async move {
-            let mut io = pin!(async {
-                // A notice is handled before the responses that follow it are delivered.
-                while let Some(Ok(message)) = poll_fn(|context| socket.poll_message(context)).await {
-                    match (message, &notifications) {
-                        (AsyncMessage::Notice(notice), _) if notice.routine() == Some("SyncRepWaitForLSN") => {
-                            is_unreplicated.store(true, Ordering::SeqCst);
-                        }
-                        (AsyncMessage::Notification(message), Some(sender)) => drop(sender.send(message)),
-                        _ => {}
-                    }
-                }
-            });
+            let mut io = pin!(drive(&mut socket, &is_unreplicated, notifications.as_ref()));
             tokio::select! {
                 () = &mut io => {}
-                _ = dropped => drop(timeout(CLOSE_TIMEOUT, io).await),
+                _ = dropped => {
+                    let _ = timeout(CLOSE_TIMEOUT, io).await;
+                }
             }
         };
         (connection, task)
@@ -95,12 +89,13 @@ impl Connection {
         } else if statement.is_frequent && self.is_direct {
             self.execute_prepared(sql, statement).await
         } else {
-            let parameters = statement.parameters.iter();
-            let parameters = parameters.map(|(value, sql_type)| (&**value as &(dyn ToSql + Sync), sql_type.clone()));
-            self.client.query_typed(&sql, &Vec::from_iter(parameters)).await
+            let typed = statement.parameters.iter().map(|parameter| (parameter.value(), parameter.sql_type.clone()));
+            self.client.query_typed(&sql, &Vec::from_iter(typed)).await
         };
         self.latency = started.elapsed();
-        if self.is_unreplicated.swap(false, Ordering::SeqCst) {
+
+        let is_unreplicated = self.is_unreplicated.swap(false, Ordering::SeqCst);
+        if is_unreplicated {
             return Err(Error::new(ErrorKind::Unavailable, "no synchronous standby has confirmed the commit"));
         }
         result.map_err(classify)
@@ -115,10 +110,10 @@ impl Connection {
         let prepared = if let Some(prepared) = self.prepared.remove(&sql) {
             prepared
         } else {
-            let types = Vec::from_iter(statement.parameters.iter().map(|(_, sql_type)| sql_type.clone()));
+            let types = Vec::from_iter(statement.parameters.iter().map(|parameter| parameter.sql_type.clone()));
             self.client.prepare_typed(&sql, &types).await?
         };
-        let values = Vec::from_iter(statement.parameters.iter().map(|(value, _)| &**value as &(dyn ToSql + Sync)));
+        let values = Vec::from_iter(statement.parameters.iter().map(Parameter::value));
         let rows = self.client.query(&prepared, &values).await?;
         if self.prepared.len() == MAX_PREPARED {
             self.prepared.clear();
@@ -129,5 +124,22 @@ impl Connection {
 
     pub(crate) fn is_closed(&self) -> bool {
         self.client.is_closed()
+    }
+}
+
+/// Performs a connection's I/O until it closes. A notice is handled before the responses that follow it are delivered.
+async fn drive(socket: &mut Socket, is_unreplicated: &AtomicBool, notifications: Option<&Notifications>) {
+    while let Some(Ok(message)) = poll_fn(|context| socket.poll_message(context)).await {
+        match message {
+            AsyncMessage::Notice(notice) if notice.routine() == Some("SyncRepWaitForLSN") => {
+                is_unreplicated.store(true, Ordering::SeqCst);
+            }
+            AsyncMessage::Notification(notification) => {
+                if let Some(sender) = notifications {
+                    let _ = sender.send(notification);
+                }
+            }
+            _ => {}
+        }
     }
 }

@@ -2,7 +2,6 @@
 use std::future::pending;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use lock_core::internal::is_plain_role;
 use lock_core::{Error, ErrorKind, Result};
@@ -19,15 +18,12 @@ use tokio_util::task::TaskTracker;
 use crate::config::Endpoint;
 use crate::connection::{Connection, Notifications};
 use crate::environment::Environment;
-use crate::error::{classify_startup, column, has_code, is_connection_limit, not_primary};
-use crate::pending_logins::Handshakes;
-use crate::statement::Statement;
+use crate::error::{classify_startup, has_code, is_connection_limit};
+use crate::pending_logins::PendingLogins;
+use crate::server_check::check_server;
 use crate::tls::{Handshake, TlsPolicy};
 use crate::transport::Transport;
-use crate::{PostgresConfig, abandoned_statements, primary};
-
-/// The oldest supported major version.
-const MIN_VERSION: i32 = 13;
+use crate::{PostgresConfig, primary};
 
 /// The settings and tasks that all connections of a backend share.
 pub(crate) struct Dialer {
@@ -55,14 +51,21 @@ enum Socket {
     Unix(PathBuf),
 }
 
+/// What a stream connects to.
+#[derive(PartialEq, Eq)]
+struct Target {
+    /// The configured name of the server.
+    server: String,
+    socket: Socket,
+}
+
 /// The parameters of one attempt to connect.
 #[derive(Clone, Copy)]
 struct Attempt<'a> {
     tls: &'a TlsPolicy,
     login: Option<&'a Login>,
     notifications: Option<&'a Notifications>,
-    /// By the configured name of the server, and its socket.
-    handshakes: &'a Handshakes<(String, Socket)>,
+    pending_logins: &'a PendingLogins<Target>,
     deadline: Deadline,
 }
 
@@ -88,37 +91,43 @@ impl Dialer {
     /// Connects to the primary.
     pub(crate) async fn dial(&self, notifications: Option<&Notifications>) -> Result<Connection> {
         let find = async |login: Option<Login>| {
-            let handshakes = Handshakes::new();
-            let attempt = self.attempt(login.as_ref(), notifications, &handshakes)?;
+            let pending_logins = PendingLogins::new();
+            let attempt = self.attempt(login.as_ref(), notifications, &pending_logins)?;
             lock_net::find_writable(self.hosts.len(), |index| self.open_host(index, attempt)).await
         };
         let connect = async {
             let writable = self.authenticator.authenticate(&self.timeouts, find).await?;
             primary::choose(writable, self.timeouts.request()).await
         };
-        connect.await.map_err(|error| {
-            if is_connection_limit(&error) {
-                self.limit_reached.send_replace(Some(Instant::now()));
-            }
-            let error = self.environment.explain(error);
-            self.log.failed(&error);
-            error.without_effect()
-        })
+        connect.await.map_err(|error| self.report_failure(error))
+    }
+
+    /// Records and logs a failure to connect, and returns the error for the caller.
+    fn report_failure(&self, error: Error) -> Error {
+        if is_connection_limit(&error) {
+            self.limit_reached.send_replace(Some(Instant::now()));
+        }
+        let error = self.environment.explain(error);
+        self.log.failed(&error);
+        error.without_effect()
     }
 
     /// Connects to the host with this index, if it accepts writes.
     pub(crate) async fn dial_host(&self, index: usize) -> Result<Connection> {
-        self.open_host(index, self.attempt(self.authenticator.accepted().as_ref(), None, &Handshakes::new())?).await
+        let login = self.authenticator.accepted();
+        let pending_logins = PendingLogins::new();
+        let attempt = self.attempt(login.as_ref(), None, &pending_logins)?;
+        self.open_host(index, attempt).await
     }
 
     fn attempt<'a>(
         &'a self,
         login: Option<&'a Login>,
         notifications: Option<&'a Notifications>,
-        handshakes: &'a Handshakes<(String, Socket)>,
+        pending_logins: &'a PendingLogins<Target>,
     ) -> Result<Attempt<'a>> {
         let tls = self.environment.tls.as_ref().map_err(Error::clone)?;
-        Ok(Attempt { tls, login, notifications, handshakes, deadline: self.timeouts.connect_deadline() })
+        Ok(Attempt { tls, login, notifications, pending_logins, deadline: self.timeouts.connect_deadline() })
     }
 
     async fn open_host(&self, index: usize, attempt: Attempt<'_>) -> Result<Connection> {
@@ -131,21 +140,25 @@ impl Dialer {
             }
             // As in libpq, a Unix socket has no TLS.
             Host::Unix(path) => {
-                let open = self.open(server, Socket::Unix(path.clone()), Handshake::default(), attempt);
+                let open = self.open(server, Socket::Unix(path.clone()), Handshake::disabled(), attempt);
                 attempt.deadline.run("the server", open).await
             }
         };
-        let explain = |error| {
-            let is_plain = self.config.user.as_ref().is_some_and(|user| is_plain_role(user.expose()));
-            // If the server has accepted the role, that is no misplaced password either.
-            let is_safe = attempt.login.is_none() && (is_plain || has_code(&error, &[SqlState::INVALID_CATALOG_NAME]));
-            if is_safe { error } else { self.authenticator.explain(error, attempt.login) }
-        };
-        opened.map_err(|error| explain(error).in_context(context(server)))
+        opened.map_err(|error| self.hide_credentials(error, attempt.login).in_context(context(server)))
     }
 
-    /// Opens a TCP connection. If TLS is optional and fails, or `pg_hba.conf` rejects it, retries without TLS. A bad
-    /// signature is final: it may only be too weak for rustls, and plain text would be weaker still.
+    /// Removes the credentials from an error. Without a password, the role may be a misplaced one.
+    fn hide_credentials(&self, error: Error, login: Option<&Login>) -> Error {
+        let looks_like_role = self.config.user.as_ref().is_some_and(|user| is_plain_role(user.expose()));
+        // The server looks up the database only after it has accepted the role.
+        let is_accepted_role = has_code(&error, &[SqlState::INVALID_CATALOG_NAME]);
+        if login.is_none() && (looks_like_role || is_accepted_role) {
+            return error;
+        }
+        self.authenticator.explain(error, login)
+    }
+
+    /// Opens a TCP connection. If TLS is optional and fails, or `pg_hba.conf` rejects it, retries without TLS.
     async fn open_socket(
         &self,
         server: &str,
@@ -153,48 +166,49 @@ impl Dialer {
         handshake: &Handshake,
         attempt: Attempt<'_>,
     ) -> Result<Connection> {
-        let is_optional = handshake.is_enabled() && !attempt.tls.is_required;
-        let is_rejection = |error: &Error| has_code(error, &[SqlState::INVALID_AUTHORIZATION_SPECIFICATION]);
-        match self.open(server, socket.clone(), handshake.clone(), attempt).await {
-            Err(first)
-                if is_optional && !is_bad_signature(&first) && (is_tls_failure(&first) || is_rejection(&first)) =>
-            {
-                let second = self.open(server, socket, Handshake::default(), attempt).await;
-                second.map_err(|second| if is_rejection(&second) { first } else { second })
-            }
+        let is_tls_optional = handshake.is_enabled() && !attempt.tls.is_required;
+        let tls_error = match self.open(server, socket.clone(), handshake.clone(), attempt).await {
+            Err(error) if is_tls_optional && allows_plain_text_retry(&error) => error,
+            result => return result,
+        };
+        match self.open(server, socket, Handshake::disabled(), attempt).await {
+            // The server does not accept plain text, so the failure with TLS is the one to fix.
+            Err(error) if is_hba_rejection(&error) => Err(tls_error),
             result => result,
         }
     }
 
     async fn open(&self, server: &str, socket: Socket, tls: Handshake, attempt: Attempt<'_>) -> Result<Connection> {
         let startup = self.startup(attempt, &tls)?;
-        let target = (server.to_owned(), socket.clone());
-        if !attempt.handshakes.allows(&target) {
-            // This is a retry, which has a timeout.
+        let target = Target { server: server.to_owned(), socket: socket.clone() };
+        if !attempt.pending_logins.allows(&target) {
+            // Only a retry can get here, and its timeout ends the wait.
             return pending().await;
         }
+
         let stream = socket.connect().await?;
         let status = stream.status();
-        attempt.handshakes.add(target, status.clone());
+        attempt.pending_logins.add(target, status.clone());
         let addresses = stream.addresses();
         let started = startup.connect_raw(Transport::new(stream), tls).await;
-        let started =
-            started.map_err(|error| status.failure().filter(is_tls_failure).unwrap_or(classify_startup(error)))?;
-        let (mut connection, task) = Connection::new(server.into(), status, started, attempt.notifications.cloned());
+        let (client, io) = started.map_err(|error| match status.failure() {
+            Some(failure) if is_tls_failure(&failure) => failure,
+            _ => classify_startup(error),
+        })?;
+
+        let (mut connection, task) = Connection::new(server.into(), status, client, io, attempt.notifications.cloned());
         self.tasks.spawn(task);
         check_server(&mut connection, addresses, self.timeouts.request()).await?;
         Ok(connection)
     }
 
-    fn startup(
-        &self,
-        Attempt { tls, login, .. }: Attempt<'_>,
-        handshake: &Handshake,
-    ) -> Result<tokio_postgres::Config> {
+    fn startup(&self, attempt: Attempt<'_>, handshake: &Handshake) -> Result<tokio_postgres::Config> {
+        let Attempt { tls, login, .. } = attempt;
         let config = &self.config;
         let mut startup = tokio_postgres::Config::new();
         startup.dbname(config.database.expose()).application_name(&config.application_name);
-        match login.and_then(|login| login.user.as_ref()).or(config.user.as_ref()) {
+        let login_user = login.and_then(|login| login.user.as_ref());
+        match login_user.or(config.user.as_ref()) {
             Some(user) => startup.user(user.expose()),
             None => startup.user(system_user()?),
         };
@@ -204,12 +218,16 @@ impl Dialer {
         if let Some(options) = &config.options {
             startup.options(options.expose());
         }
-        startup.ssl_negotiation(tls.negotiation).channel_binding(tls.channel_binding.unwrap_or(ChannelBinding::Prefer));
-        startup.ssl_mode(match (handshake.is_enabled(), tls.is_required) {
-            (false, _) => SslMode::Disable,
-            (true, false) => SslMode::Prefer,
-            (true, true) => SslMode::Require,
-        });
+
+        let ssl_mode = if !handshake.is_enabled() {
+            SslMode::Disable
+        } else if tls.is_required {
+            SslMode::Require
+        } else {
+            SslMode::Prefer
+        };
+        startup.ssl_mode(ssl_mode).ssl_negotiation(tls.negotiation);
+        startup.channel_binding(tls.channel_binding.unwrap_or(ChannelBinding::Prefer));
         Ok(startup)
     }
 }
@@ -223,6 +241,20 @@ impl Socket {
     }
 }
 
+/// Whether a client with optional TLS retries in plain text after this error.
+fn allows_plain_text_retry(error: &Error) -> bool {
+    // The signature may only be too weak for rustls, and plain text would be weaker still.
+    if is_bad_signature(error) {
+        return false;
+    }
+    is_tls_failure(error) || is_hba_rejection(error)
+}
+
+/// Whether the error has the code with which `pg_hba.conf` rejects a connection.
+fn is_hba_rejection(error: &Error) -> bool {
+    has_code(error, &[SqlState::INVALID_AUTHORIZATION_SPECIFICATION])
+}
+
 /// Returns the prefix of an error from `server`.
 pub(crate) fn context(server: &str) -> String {
     format!("PostgreSQL at {server}")
@@ -231,28 +263,4 @@ pub(crate) fn context(server: &str) -> String {
 fn system_user() -> Result<String> {
     let message = "missing user: the operating system has no name for this process's user; set one in the URL";
     whoami::username().map_err(|_| Error::new(ErrorKind::InvalidConfig, message))
-}
-
-async fn check_server(connection: &mut Connection, addresses: Option<[SocketAddr; 2]>, limit: Duration) -> Result<()> {
-    let sql = "SELECT current_setting('transaction_read_only')::bool, current_setting('server_version_num')::int, \
-               current_setting('synchronous_standby_names') <> '', \
-               inet_client_addr(), inet_client_port(), inet_server_addr(), inet_server_port()";
-    let rows = connection.execute(&Statement::select_anywhere(sql), limit).await?;
-    let version = column::<i32>(rows.first(), 1)? / 10_000;
-    if version < MIN_VERSION {
-        let message = format!("unsupported version {version}: expected {MIN_VERSION} or newer");
-        return Err(Error::new(ErrorKind::Unsupported, message));
-    }
-    if column(rows.first(), 0)? {
-        return Err(not_primary());
-    }
-    // Behind a pooler, the server has a connection with other addresses.
-    let address = |index| Ok::<_, Error>((column(rows.first(), index)?, column(rows.first(), index + 1)?));
-    let own = addresses.map(|both| both.map(|address| (Some(address.ip()), Some(i32::from(address.port())))));
-    connection.is_direct = own == Some([address(3)?, address(5)?]);
-    if column(rows.first(), 2)? {
-        // Locks also work for a role that lacks the permission.
-        let _ = connection.execute(&Statement::select(abandoned_statements::CANCEL), limit).await;
-    }
-    Ok(())
 }

@@ -75,7 +75,8 @@ impl Dispatcher {
         submit(self.main(), |reply| Job::Query(statement, reply)).await
     }
 
-    /// Executes a statement without creating what it needs. It has no rows if `exists` is false for the database.
+    /// Executes a statement without creating the objects that it needs. Returns no rows if they are missing, which
+    /// `exists` decides from the layout of the schema.
     pub(crate) async fn query_if(
         &self,
         exists: fn(Layout) -> bool,
@@ -87,13 +88,17 @@ impl Dispatcher {
         }
         // The error may have come from a standby, or another client may have just created the schema.
         let schema = &self.dialer.config.schema;
-        if !exists(Layout::parse(&self.query(Layout::query(schema)).await?)?) {
+        let layout = Layout::parse(&self.query(Layout::query(schema)).await?)?;
+        if !exists(layout) {
             return Ok(Vec::new());
         }
-        self.query(statement()).await.map_err(|error| {
-            let message = format!("{error}; the schema {schema} is incomplete, or requires a newer client");
-            if is_undefined(&error) { Error::new(ErrorKind::Unsupported, message) } else { error }
-        })
+        match self.query(statement()).await {
+            Err(error) if is_undefined(&error) => {
+                let message = format!("{error}; the schema {schema} is incomplete, or requires a newer client");
+                Err(Error::new(ErrorKind::Unsupported, message))
+            }
+            result => result,
+        }
     }
 
     /// Returns the server of the main connection, if that is open.

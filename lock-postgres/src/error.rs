@@ -9,7 +9,10 @@ use tokio_postgres::types::FromSql;
 /// Converts the error of a statement.
 pub(crate) fn classify(error: tokio_postgres::Error) -> Error {
     let Some(response) = error.as_db_error() else {
-        let message = error.source().map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
+        let message = match error.source() {
+            Some(source) => format!("{error}: {source}"),
+            None => error.to_string(),
+        };
         return Error::new(ErrorKind::Unavailable, message).with_source(error);
     };
     let code = response.code().code();
@@ -17,22 +20,39 @@ pub(crate) fn classify(error: tokio_postgres::Error) -> Error {
         // See `Statement::select`.
         return not_primary().with_source(error);
     }
-    let kind = match (code.get(..2).unwrap_or_default(), code) {
-        ("28", _) | (_, "42501") => ErrorKind::Denied,
-        ("3D", _) => ErrorKind::InvalidConfig,
-        ("0A", _) => ErrorKind::Unsupported,
-        ("08", _) => pooler_error_kind(response.message()),
-        ("25" | "40" | "53" | "55" | "57" | "58" | "XX", _) => ErrorKind::Unavailable,
-        _ => ErrorKind::Unexpected,
-    };
+    let kind = response_kind(response);
     Error::new(kind, format!("{} (SQLSTATE {code})", response.message())).with_source(error)
+}
+
+/// Classifies an error by its SQLSTATE, whose first two characters are its class.
+fn response_kind(response: &DbError) -> ErrorKind {
+    if *response.code() == SqlState::INSUFFICIENT_PRIVILEGE {
+        return ErrorKind::Denied;
+    }
+    let class = response.code().code().get(..2).unwrap_or_default();
+    match class {
+        // Authentication failed.
+        "28" => ErrorKind::Denied,
+        // The database does not exist.
+        "3D" => ErrorKind::InvalidConfig,
+        // The server lacks a feature.
+        "0A" => ErrorKind::Unsupported,
+        // A connection error, including a protocol violation.
+        "08" => pooler_error_kind(response.message()),
+        // The transaction is in the wrong state or was rolled back, or an object is not available.
+        "25" | "40" | "55" => ErrorKind::Unavailable,
+        // The server lacks resources, an operator has intervened, or there is a system or internal error.
+        "53" | "57" | "58" | "XX" => ErrorKind::Unavailable,
+        _ => ErrorKind::Unexpected,
+    }
 }
 
 pub(crate) fn not_primary() -> Error {
     Error::new(ErrorKind::Unavailable, "the server is a standby or read-only; locks need the primary")
 }
 
-/// Returns whether a server or PgBouncer has refused a connection because of a limit. The error may describe several.
+/// Returns whether a server or PgBouncer has refused a connection because of a limit. This searches the message,
+/// since the error may combine the failures of several servers.
 pub(crate) fn is_connection_limit(error: &Error) -> bool {
     ["(SQLSTATE 53300)", "no more connections allowed"].iter().any(|phrase| error.to_string().contains(phrase))
 }
@@ -56,17 +76,16 @@ pub(crate) fn classify_startup(error: tokio_postgres::Error) -> Error {
     }
     let cause = error.source().map(ToString::to_string).unwrap_or_default();
     // tokio-postgres exposes the kind of its own errors only as text.
-    let (kind, message) = match error.to_string().as_str() {
-        "invalid configuration" => (ErrorKind::Denied, "the server requires a password".to_owned()),
-        "authentication error" => (ErrorKind::Denied, format!("authentication failed: {cause}")),
-        "error performing TLS handshake" => (ErrorKind::Denied, format!("TLS is required, but the {cause}")),
+    match error.to_string().as_str() {
+        "invalid configuration" => Error::new(ErrorKind::Denied, "the server requires a password"),
+        "authentication error" => Error::new(ErrorKind::Denied, format!("authentication failed: {cause}")),
+        "error performing TLS handshake" => Error::new(ErrorKind::Denied, format!("TLS is required, but the {cause}")),
         _ => match classify(error) {
             // The server has rejected a setting in `options`.
-            error if error.kind() == ErrorKind::Unexpected => (ErrorKind::InvalidConfig, error.to_string()),
-            error => return error,
+            error if error.kind() == ErrorKind::Unexpected => Error::new(ErrorKind::InvalidConfig, error.to_string()),
+            error => error,
         },
-    };
-    Error::new(kind, message)
+    }
 }
 
 /// Returns the server's response, if the error is one.
@@ -89,8 +108,11 @@ pub(crate) fn with_permission_hint(error: Error) -> Error {
         return error;
     }
     let hint = "apply the SQL that `lockctl schema` prints, or only its GRANT statements if the lock tables exist";
-    let explained = Error::new(error.kind(), format!("{error}; {hint}"));
-    if error.had_no_effect() { explained } else { explained.with_possible_effect() }.with_source(error)
+    let mut explained = Error::new(error.kind(), format!("{error}; {hint}"));
+    if !error.had_no_effect() {
+        explained = explained.with_possible_effect();
+    }
+    explained.with_source(error)
 }
 
 pub(crate) fn invalid_response() -> Error {

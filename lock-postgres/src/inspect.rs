@@ -7,7 +7,7 @@ use tokio_postgres::types::Type;
 
 use crate::dispatcher::Dispatcher;
 use crate::error::column;
-use crate::operation::{Action, Operation};
+use crate::operation::{Action, Operation, parse_token};
 use crate::protocol::release_result;
 use crate::schema::Schema;
 use crate::statement::Statement;
@@ -33,14 +33,14 @@ pub(crate) async fn holders(
     let statement =
         || Statement::select(&sql).bind(name.as_str().as_bytes().to_vec(), Type::BYTEA).bind(limit, Type::INT8);
     let rows = dispatcher.query_if(|layout| layout.has_locks, statement).await?;
-    rows.iter().filter_map(|row| holder(row).transpose()).collect()
+    parse_holders(&rows)
 }
 
 pub(crate) async fn waiters(dispatcher: &Dispatcher, schema: &Schema, name: &LockName) -> Result<Vec<Holder>> {
     let sql = format!("SELECT {COLUMNS} FROM {schema}.lock_claims WHERE {IS_WAITING} AND name = $1 ORDER BY ticket");
     let statement = || Statement::select(&sql).bind(name.as_str().as_bytes().to_vec(), Type::BYTEA);
     let rows = dispatcher.query_if(|layout| layout.has_locks, statement).await?;
-    rows.iter().filter_map(|row| holder(row).transpose()).collect()
+    parse_holders(&rows)
 }
 
 pub(crate) async fn list(
@@ -61,7 +61,7 @@ pub(crate) async fn list(
             .bind(after.map_or("", LockName::as_str).as_bytes().to_vec(), Type::BYTEA)
     };
     let rows = dispatcher.query_if(|layout| layout.has_locks, statement).await?;
-    let holders: Vec<Holder> = rows.iter().filter_map(|row| holder(row).transpose()).collect::<Result<_>>()?;
+    let holders = parse_holders(&rows)?;
     Ok(match holders.last().map(|last| last.name.clone()) {
         Some(last) if rows.len() == PAGE_SIZE => Page::and_more(holders, last),
         _ => Page::last(holders),
@@ -74,20 +74,39 @@ pub(crate) async fn force_release(
     only: Option<FencingToken>,
 ) -> Result<Release> {
     let request_id = OwnerId::random().to_string();
-    release_result(&dispatcher.execute(Operation::new(name, request_id, Action::ForceRelease { only })).await?)
+    let outcome = dispatcher.execute(Operation::new(name, request_id, Action::ForceRelease { only })).await?;
+    release_result(&outcome)
 }
 
-/// Returns `None` for a row that has no valid lock name.
-fn holder(row: &Row) -> Result<Option<Holder>> {
+fn parse_holders(rows: &[Row]) -> Result<Vec<Holder>> {
+    let mut holders = Vec::new();
+    for row in rows {
+        if let Some(holder) = parse_holder(row)? {
+            holders.push(holder);
+        }
+    }
+    Ok(holders)
+}
+
+/// Parses a row of [`COLUMNS`]. Returns `None` if it has no valid lock name.
+fn parse_holder(row: &Row) -> Result<Option<Holder>> {
     let row = Some(row);
-    let Some(name) = str::from_utf8(column(row, 0)?).ok().and_then(|name| name.parse().ok()) else { return Ok(None) };
-    let mut holder = Holder::new(name, column::<String>(row, 1)?);
-    holder.token = column::<Option<i64>>(row, 2)?.and_then(|token| FencingToken::new(token.try_into().ok()?).ok());
-    holder.mode = if column(row, 3)? { Mode::Shared } else { Mode::Exclusive };
-    holder.remaining = Duration::try_from_secs_f64(column::<f64>(row, 5)?.max(0.0)).ok();
-    let about = column::<Option<&[u8]>>(row, 4)?.and_then(|about| String::from_utf8_lossy(about).parse().ok());
-    Ok(Some(match about {
-        Some(about) => holder.with_about(&about),
-        None => holder,
-    }))
+    let Ok(name) = str::from_utf8(column(row, 0)?) else { return Ok(None) };
+    let Ok(name) = name.parse() else { return Ok(None) };
+    let owner: String = column(row, 1)?;
+    let token: Option<i64> = column(row, 2)?;
+    let is_shared: bool = column(row, 3)?;
+    let remaining_seconds: f64 = column(row, 5)?;
+    let about: Option<&[u8]> = column(row, 4)?;
+
+    let mut holder = Holder::new(name, owner);
+    holder.token = token.and_then(parse_token);
+    holder.mode = if is_shared { Mode::Shared } else { Mode::Exclusive };
+    holder.remaining = Duration::try_from_secs_f64(remaining_seconds.max(0.0)).ok();
+    if let Some(about) = about
+        && let Ok(about) = String::from_utf8_lossy(about).parse()
+    {
+        holder = holder.with_about(&about);
+    }
+    Ok(Some(holder))
 }

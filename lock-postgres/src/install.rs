@@ -76,50 +76,64 @@ impl Installer {
         }
     }
 
-    async fn procedure(&self, session: &mut Session, creates: bool) -> Result<Option<Procedure>> {
-        let State { procedure, next_upgrade, .. } = *self.state();
-        let upgrades = creates && next_upgrade.is_none_or(|next| next <= Instant::now());
-        if procedure == Some(Procedure::Second) || (procedure.is_some() && !upgrades) {
-            return Ok(procedure);
+    /// Returns the procedure to call, or `None` if the schema is missing. Creates or upgrades the schema first, if the
+    /// caller `may_create` it.
+    async fn procedure(&self, session: &mut Session, may_create: bool) -> Result<Option<Procedure>> {
+        let State { procedure: known, next_upgrade, .. } = *self.state();
+        let is_upgrade_due = may_create && next_upgrade.is_none_or(|next| next <= Instant::now());
+        match known {
+            Some(Procedure::Second) => return Ok(known),
+            Some(Procedure::First) if !is_upgrade_due => return Ok(known),
+            _ => {}
         }
+
         let mut layout = self.layout(session).await?;
         if layout.is_subscribed {
+            if !may_create {
+                return Ok(Some(layout.procedure));
+            }
             let reason = "locking there can stop the replication; use the publisher, or another lock_schema=";
             let message = format!("the tables in {} belong to a subscription, and {reason}", self.schema);
-            return if creates { Err(Error::new(ErrorKind::Denied, message)) } else { Ok(Some(layout.procedure)) };
-        } else if creates && !layout.has_locks {
+            return Err(Error::new(ErrorKind::Denied, message));
+        }
+
+        if may_create && !layout.has_locks {
             layout = self.create(session, layout, Part::Everything).await?;
-        } else if upgrades && layout.can_upgrade {
-            // Locks also work without it.
+        } else if is_upgrade_due && layout.can_upgrade {
+            // An error is ignored, since locks also work with the first procedure.
             layout = self.create(session, layout, Part::SecondProcedure).await.unwrap_or(layout);
         }
+
         let mut state = self.state();
-        state.procedure = layout.has_locks.then_some(layout.procedure);
-        if upgrades {
+        state.procedure = if layout.has_locks { Some(layout.procedure) } else { None };
+        if is_upgrade_due {
             state.next_upgrade = Some(Instant::now() + RECHECK_INTERVAL);
         }
         Ok(state.procedure)
     }
 
+    /// Creates a part of the schema, and returns the new layout.
     async fn create(&self, session: &mut Session, layout: Layout, part: Part) -> Result<Layout> {
         let created = self.try_create(session, layout, part).await;
         // If clients race, the catalog's unique indexes make the others wait for the winner's transaction, and then
         // fail. So an error counts only if the part is still missing.
         let layout = self.layout(session).await?;
-        match (created, part) {
-            (Ok(()), _) => self.state().created.push(part),
-            (Err(error), Part::Everything) if !layout.has_locks => {
-                return Err(error.in_context(format_args!("cannot create the schema {}", self.schema)));
+        let Err(error) = created else {
+            self.state().created.push(part);
+            return Ok(layout);
+        };
+        match part {
+            Part::Everything if !layout.has_locks => {
+                Err(error.in_context(format_args!("cannot create the schema {}", self.schema)))
             }
-            (Err(error), Part::Watermarks) if !layout.has_watermarks => {
+            Part::Watermarks if !layout.has_watermarks => {
                 // The error has no source, because the general hint for a missing permission does not apply.
                 let fix = "as an administrator, apply the output of `lockctl schema` from the line `-- Watermarks` on";
                 let message = format!("cannot add watermarks to the schema {}: {error}; {fix}", self.schema);
-                return Err(Error::new(error.kind(), message));
+                Err(Error::new(error.kind(), message))
             }
-            (Err(_), _) => {}
+            _ => Ok(layout),
         }
-        Ok(layout)
     }
 
     async fn try_create(&self, session: &mut Session, layout: Layout, part: Part) -> Result<()> {
@@ -127,8 +141,9 @@ impl Installer {
         if !self.is_permitted {
             return denied("create_schema=false forbids it; restore it, or apply the SQL of `lockctl schema`".into());
         }
-        if part != Part::SecondProcedure
-            && let Some(publication) = session.execute(&layout.publications(&self.schema)).await?.first()
+
+        let creates_tables = part != Part::SecondProcedure;
+        if creates_tables && let Some(publication) = session.execute(&layout.publications(&self.schema)).await?.first()
         {
             return denied(format!(
                 "the publication {:?} would include the new tables, and a subscriber that lacks them stops \
@@ -137,7 +152,11 @@ impl Installer {
                 column::<&str>(Some(publication), 0)?,
             ));
         }
-        session.execute(&Statement::script(self.schema.definition(part, !layout.has_schema))).await.map(drop)
+
+        // Even `CREATE SCHEMA IF NOT EXISTS` needs a permission on the database, so it is sent only if necessary.
+        let objects = self.schema.create_objects(part);
+        let sql = if layout.has_schema { objects } else { self.schema.create_schema() + &objects };
+        session.execute(&Statement::script(sql)).await.map(drop)
     }
 
     /// Explains why an object is missing from a schema that exists.

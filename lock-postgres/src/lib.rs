@@ -45,6 +45,7 @@ mod primary;
 mod protocol;
 mod schema;
 mod schema_layout;
+mod server_check;
 mod session;
 mod statement;
 mod tls;

@@ -28,7 +28,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(15);
 const RETRY_AFTER_FAILURE: Duration = Duration::from_secs(1);
 const RETRY_WITHOUT_DELIVERY: Duration = Duration::from_secs(300);
 
-/// How long the client does without this connection after it has reached a connection limit. A holder may need it.
+/// How long the client does not listen after it has reached a connection limit. A holder may need the free slot.
 const RETRY_AFTER_LIMIT: Duration = Duration::from_secs(300);
 
 pub(crate) struct Listener {
@@ -65,7 +65,8 @@ impl Listener {
 
     pub(crate) fn subscribe(self: &Arc<Self>, topic: String) -> Subscription<'_> {
         let mut state = lock(&self.state);
-        if self.dialer.config.listens && state.task.as_ref().is_none_or(AbortHandle::is_finished) {
+        let is_running = state.task.as_ref().is_some_and(|task| !task.is_finished());
+        if self.dialer.config.listens && !is_running {
             self.is_listening.send_replace(false);
             state.task = Some(tokio::spawn(Arc::clone(self).run()).abort_handle());
         }
@@ -85,28 +86,35 @@ impl Listener {
     /// in transaction mode, `LISTEN` succeeds and delivers nothing.
     pub(crate) async fn connect(&self) -> Result<Option<Receiver>> {
         if self.dispatcher.server().is_none() {
-            // If the server has room for only one connection, requests need it.
+            // Open the main connection first: if the server has room for only one, requests need it.
             self.dispatcher.query(Statement::select("SELECT")).await?;
         }
         let (sender, notifications) = mpsc::unbounded_channel();
         let mut receiver = Receiver { connection: self.dialer.dial(Some(&sender)).await?, notifications };
         drop(sender);
-        // A pooler may hand this subscription to an application. On a unique channel, that receives nothing, and the
-        // next check on that server connection removes it.
+
+        // A pooler may hand the listening server connection to an application. The test channel is unique, so that the
+        // application receives nothing. The `UNLISTEN *` of the next test on that connection cleans up.
         let channel = format!("{CHANNEL}_{}", OwnerId::random());
         self.run_script(&mut receiver, format!("UNLISTEN *; LISTEN {channel}")).await?;
         self.dispatcher.query(Statement::select("SELECT pg_notify($1, '')").bind(channel.clone(), Type::TEXT)).await?;
         let is_delivered = timeout(DELIVERY_TIMEOUT, receiver.receives_on(&channel)).await.unwrap_or(false);
-        let listen = if is_delivered { format!("; LISTEN {CHANNEL}") } else { String::new() };
-        self.run_script(&mut receiver, format!("UNLISTEN {channel}{listen}")).await?;
-        Ok(is_delivered.then_some(receiver))
+
+        if !is_delivered {
+            self.run_script(&mut receiver, format!("UNLISTEN {channel}")).await?;
+            return Ok(None);
+        }
+        self.run_script(&mut receiver, format!("UNLISTEN {channel}; LISTEN {CHANNEL}")).await?;
+        Ok(Some(receiver))
     }
 
     async fn run(self: Arc<Self>) {
         let mut limit_reached = self.dialer.limit_reached.subscribe();
         loop {
             let resume_at = limit_reached.borrow_and_update().map(|reached| reached + RETRY_AFTER_LIMIT);
-            if let Some(resume_at) = resume_at.filter(|resume_at| *resume_at > Instant::now()) {
+            if let Some(resume_at) = resume_at
+                && resume_at > Instant::now()
+            {
                 sleep_until(resume_at).await;
             } else {
                 let backoff = tokio::select! {
@@ -124,7 +132,7 @@ impl Listener {
         }
     }
 
-    /// Returns how long to wait before the next attempt.
+    /// Connects and delivers notifications for as long as possible. Returns how long to wait before the next attempt.
     async fn listen(&self) -> Duration {
         match self.connect().await {
             Ok(Some(receiver)) => {
@@ -148,9 +156,14 @@ impl Listener {
                     topic.send_replace(());
                 }
             }
+
             let has_moved = self.dispatcher.server().is_some_and(|server| Some(server) != first_server);
             let is_obsolete = has_moved || lock(&self.state).topics.is_empty();
-            if is_obsolete || self.run_script(&mut receiver, "SELECT".to_owned()).await.is_err() {
+            if is_obsolete {
+                return;
+            }
+            let ping = self.run_script(&mut receiver, "SELECT".to_owned()).await;
+            if ping.is_err() {
                 return;
             }
         }
@@ -163,7 +176,11 @@ impl Listener {
     }
 
     fn set_listening(&self, is_listening: bool) {
-        self.is_listening.send_if_modified(|current| std::mem::replace(current, is_listening) != is_listening);
+        self.is_listening.send_if_modified(|current| {
+            let has_changed = *current != is_listening;
+            *current = is_listening;
+            has_changed
+        });
     }
 }
 
@@ -200,7 +217,8 @@ impl Drop for Subscription<'_> {
     fn drop(&mut self) {
         let mut state = lock(&self.listener.state);
         // The receiver has to be dropped under the lock, or two concurrent drops could both keep the topic.
-        self.notified = watch::channel(()).1;
+        let (_, placeholder) = watch::channel(());
+        drop(std::mem::replace(&mut self.notified, placeholder));
         if state.topics.get(&self.topic).is_some_and(watch::Sender::is_closed) {
             state.topics.remove(&self.topic);
         }

@@ -9,7 +9,10 @@ use tokio_postgres::types::Type;
 use crate::error::{column, invalid_response};
 use crate::statement::{RESEND_AFTER, Statement, timeout_setting};
 
-/// However short a TTL is, an earlier copy would mostly add load.
+/// The number of stripes over which the names are spread. Each stripe is a row of `lock_stripes`.
+const STRIPES: u32 = 1024;
+
+/// The shortest delay before a request is resent, however short its TTL is. Resending sooner would mostly add load.
 const MIN_RESEND_AFTER: Duration = Duration::from_millis(100);
 
 /// One operation on one lock.
@@ -68,7 +71,7 @@ pub(crate) enum Status {
 /// exclusion.
 pub(crate) fn stripe(name: &LockName) -> i32 {
     static CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
-    (CRC.checksum(name.as_str().as_bytes()) % 1024).cast_signed()
+    (CRC.checksum(name.as_str().as_bytes()) % STRIPES).cast_signed()
 }
 
 impl Operation {
@@ -88,7 +91,7 @@ impl Operation {
         matches!(self.action, Action::Extend { .. })
     }
 
-    /// Returns how long the response may be late.
+    /// Returns how long the response may be late before the operation is resent.
     pub(crate) fn resend_after(&self) -> Duration {
         match self.action {
             Action::Acquire { ttl, .. } | Action::Extend { ttl } => (ttl / 5).clamp(MIN_RESEND_AFTER, RESEND_AFTER),
@@ -102,6 +105,7 @@ impl Operation {
 
     /// Returns the outcome in a database without the schema, where every lock is free.
     pub(crate) fn outcome_without_schema(&self) -> Outcome {
+        // Each watched event has occurred, except for an observer that has already seen the lock free.
         let has_occurred = matches!(self.action, Action::Watch { .. }) && !self.owner.is_empty();
         let status = if has_occurred { Status::Succeeded } else { Status::Refused };
         Outcome { status, token: None, remaining: Duration::ZERO, ticket: 0, was_resent: false }
@@ -109,58 +113,102 @@ impl Operation {
 }
 
 /// Returns the parameters of the call that executes `operations`, which must be sorted by stripe to prevent deadlocks.
-/// With `sweep`, it also deletes expired rows. `timeout` limits each wait for another transaction.
+/// With `sweep`, the call also deletes expired rows. `timeout` limits each wait for another transaction.
 pub(crate) fn call(operations: &[Operation], sweep: bool, timeout: Duration) -> Statement {
-    let columns = operations.iter().cloned().map(|Operation { stripe, name, owner, is_shared, action }| {
-        let (kind, flag, ttl, token, about) = match action {
-            Action::Acquire { ttl, may_queue, above, about } => ("acquire", may_queue, Some(ttl), above, about),
-            Action::Extend { ttl } => ("extend", false, Some(ttl), None, String::new()),
-            Action::Release { needs_tombstone } => ("release", needs_tombstone, None, None, String::new()),
-            Action::ForceRelease { only } => ("force-release", false, None, only, String::new()),
-            Action::Watch { event, is_listening } => (event.as_str(), is_listening, None, None, String::new()),
-        };
-        let micros = i64::try_from(ttl.unwrap_or_default().as_nanos().div_ceil(1000)).unwrap_or(i64::MAX);
-        let token = token.map_or(0, |token| token.as_u64().cast_signed());
-        (kind, stripe, name.as_str().as_bytes().to_vec(), owner, is_shared, flag, micros, token, about.into_bytes())
-    });
-    type Columns<A, B, C, D, E, F, G, H, I> = (Vec<A>, Vec<B>, Vec<C>, Vec<D>, Vec<E>, Vec<F>, Vec<G>, Vec<H>, Vec<I>);
-    let (kinds, stripes, names, owners, are_shared, flags, ttls, tokens, abouts): Columns<_, _, _, _, _, _, _, _, _> =
-        columns.collect();
     let resend_after = operations.iter().map(Operation::resend_after).min().unwrap_or(RESEND_AFTER);
     let creates_schema = operations.iter().any(Operation::creates_schema);
+    // The installer sets the SQL, which depends on the procedure that the schema has.
     Statement { resend_after, creates_schema, is_frequent: true, ..Statement::new("") }
-        .bind(kinds, Type::TEXT_ARRAY)
-        .bind(stripes, Type::INT4_ARRAY)
-        .bind(names, Type::BYTEA_ARRAY)
-        .bind(owners, Type::TEXT_ARRAY)
-        .bind(are_shared, Type::BOOL_ARRAY)
-        .bind(flags, Type::BOOL_ARRAY)
-        .bind(ttls, Type::INT8_ARRAY)
-        .bind(tokens, Type::INT8_ARRAY)
-        .bind(abouts, Type::BYTEA_ARRAY)
+        .bind(array(operations, |operation| operation.action.kind()), Type::TEXT_ARRAY)
+        .bind(array(operations, |operation| operation.stripe), Type::INT4_ARRAY)
+        .bind(array(operations, |operation| operation.name.as_str().as_bytes().to_vec()), Type::BYTEA_ARRAY)
+        .bind(array(operations, |operation| operation.owner.clone()), Type::TEXT_ARRAY)
+        .bind(array(operations, |operation| operation.is_shared), Type::BOOL_ARRAY)
+        .bind(array(operations, |operation| operation.action.flag()), Type::BOOL_ARRAY)
+        .bind(array(operations, |operation| operation.action.ttl_micros()), Type::INT8_ARRAY)
+        .bind(array(operations, |operation| operation.action.token()), Type::INT8_ARRAY)
+        .bind(array(operations, |operation| operation.action.about()), Type::BYTEA_ARRAY)
         .bind(sweep, Type::BOOL)
         .bind(timeout_setting(timeout), Type::TEXT)
 }
 
-/// Decodes the response to a call of `count` operations.
+/// Returns an array parameter, which has one element for each operation.
+fn array<T>(operations: &[Operation], element: impl Fn(&Operation) -> T) -> Vec<T> {
+    operations.iter().map(element).collect()
+}
+
+/// Decodes the response to a call of `count` operations, which is one array with four numbers for each of them.
 pub(crate) fn outcomes(rows: &[Row], count: usize, was_resent: bool) -> Result<Vec<Outcome>> {
     let numbers: Vec<i64> = column(rows.first(), 0)?;
-    let outcome = |&[status, token, micros, ticket]: &[i64; 4]| {
-        let status = match status {
-            0 => Status::Refused,
-            1 => Status::Succeeded,
-            2 => Status::AlreadyReleased,
-            3 => Status::TokensExhausted,
-            4 => Status::RowIsLocked,
-            _ => return Err(invalid_response()),
-        };
-        let token = u64::try_from(token).ok().and_then(|token| FencingToken::new(token).ok());
-        let remaining = Duration::from_micros(u64::try_from(micros).unwrap_or(0));
-        Ok(Outcome { status, token, remaining, ticket, was_resent })
+    let (results, remainder) = numbers.as_chunks();
+    if results.len() != count || !remainder.is_empty() {
+        return Err(invalid_response());
+    }
+    results.iter().map(|result| parse_outcome(*result, was_resent)).collect()
+}
+
+fn parse_outcome(result: [i64; 4], was_resent: bool) -> Result<Outcome> {
+    let [status, token, remaining_micros, ticket] = result;
+    let status = match status {
+        0 => Status::Refused,
+        1 => Status::Succeeded,
+        2 => Status::AlreadyReleased,
+        3 => Status::TokensExhausted,
+        4 => Status::RowIsLocked,
+        _ => return Err(invalid_response()),
     };
-    match numbers.as_chunks() {
-        (results, []) if results.len() == count => results.iter().map(outcome).collect(),
-        _ => Err(invalid_response()),
+    let remaining = Duration::from_micros(u64::try_from(remaining_micros).unwrap_or(0));
+    Ok(Outcome { status, token: parse_token(token), remaining, ticket, was_resent })
+}
+
+/// Returns `None` for a number that is not a valid fencing token, such as 0.
+pub(crate) fn parse_token(number: i64) -> Option<FencingToken> {
+    let number = u64::try_from(number).ok()?;
+    FencingToken::new(number).ok()
+}
+
+/// The arguments of the procedure. Those that an action does not have are false, zero or empty.
+impl Action {
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Acquire { .. } => "acquire",
+            Self::Extend { .. } => "extend",
+            Self::Release { .. } => "release",
+            Self::ForceRelease { .. } => "force-release",
+            Self::Watch { event, .. } => event.as_str(),
+        }
+    }
+
+    fn flag(&self) -> bool {
+        match *self {
+            Self::Acquire { may_queue, .. } => may_queue,
+            Self::Release { needs_tombstone } => needs_tombstone,
+            Self::Watch { is_listening, .. } => is_listening,
+            Self::Extend { .. } | Self::ForceRelease { .. } => false,
+        }
+    }
+
+    fn ttl_micros(&self) -> i64 {
+        match self {
+            Self::Acquire { ttl, .. } | Self::Extend { ttl } => {
+                i64::try_from(ttl.as_nanos().div_ceil(1000)).unwrap_or(i64::MAX)
+            }
+            _ => 0,
+        }
+    }
+
+    fn token(&self) -> i64 {
+        match self {
+            Self::Acquire { above: Some(token), .. } | Self::ForceRelease { only: Some(token) } => token.as_i64(),
+            _ => 0,
+        }
+    }
+
+    fn about(&self) -> Vec<u8> {
+        match self {
+            Self::Acquire { about, .. } => about.as_bytes().to_vec(),
+            _ => Vec::new(),
+        }
     }
 }
 

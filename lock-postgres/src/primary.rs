@@ -28,6 +28,12 @@ struct Candidate {
     can_commit: bool,
 }
 
+impl Candidate {
+    fn was_promoted_after(&self, other: &Self) -> bool {
+        self.cluster == other.cluster && self.timeline > other.timeline
+    }
+}
+
 /// Returns the connection to the server that was promoted last. Among equals, as with two poolers for one server, and
 /// among unrelated servers, the first wins.
 ///
@@ -36,17 +42,27 @@ pub(crate) async fn choose(mut writable: Vec<Connection>, limit: Duration) -> Re
     if writable.len() == 1 {
         return Ok(writable.remove(0));
     }
-    let responses = timeout(limit, join_all(writable.iter_mut().map(|connection| describe(connection, limit)))).await;
-    let responses =
-        responses.map_err(|_| Error::new(ErrorKind::Unavailable, "no response from one of the primaries"))?;
-    // Some services do not have these functions.
+    let requests = writable.iter_mut().map(|connection| describe(connection, limit));
+    let Ok(responses) = timeout(limit, join_all(requests)).await else {
+        return Err(Error::new(ErrorKind::Unavailable, "no response from one of the primaries"));
+    };
+    // Some services do not have the functions that the query calls.
     let Ok(candidates) = responses.into_iter().collect::<Result<Vec<_>>>() else { return Ok(writable.remove(0)) };
-    let related = Vec::from_iter(candidates.iter().enumerate().filter(|(_, it)| it.cluster == candidates[0].cluster));
-    let (chosen, newest) = *related.iter().rev().max_by_key(|(_, it)| &it.timeline).expect("the first is related");
-    if let Some((old, _)) = related.iter().find(|(_, it)| it.timeline < newest.timeline && it.can_commit) {
-        let (old, new) = (&writable[*old].server, &writable[chosen].server);
-        let message = format!("{TWO_PRIMARIES}: {new} was promoted, but {old} still commits; stop one of them");
-        return Err(Error::new(ErrorKind::Unavailable, message));
+
+    let mut chosen = 0;
+    for (index, candidate) in candidates.iter().enumerate() {
+        if candidate.was_promoted_after(&candidates[chosen]) {
+            chosen = index;
+        }
+    }
+
+    for (candidate, connection) in candidates.iter().zip(&writable) {
+        if candidates[chosen].was_promoted_after(candidate) && candidate.can_commit {
+            let old = &connection.server;
+            let new = &writable[chosen].server;
+            let message = format!("{TWO_PRIMARIES}: {new} was promoted, but {old} still commits; stop one of them");
+            return Err(Error::new(ErrorKind::Unavailable, message));
+        }
     }
     Ok(writable.remove(chosen))
 }

@@ -12,11 +12,17 @@ fn was_resent(claim: &Claim) -> bool {
     claim.place.as_ref().is_some_and(|place| place.as_bytes().ends_with(RESENT.as_bytes()))
 }
 
-/// Returns the claim's ticket, and whether its release needs a tombstone. The core releases a claim that has a place,
-/// and restarts its watch when the place changes.
+/// Returns a place that records the claim's ticket, and whether its release needs a tombstone. The core releases a
+/// claim that has a place, and restarts its watch when the place changes.
 fn place(claim: &Claim, outcome: &Outcome) -> Option<Place> {
-    let suffix = if outcome.was_resent || was_resent(claim) { RESENT } else { "" };
-    (outcome.ticket != 0 || !suffix.is_empty()).then(|| Place::new(format!("{}{suffix}", outcome.ticket)))
+    let ticket = outcome.ticket;
+    if outcome.was_resent || was_resent(claim) {
+        Some(Place::new(format!("{ticket}{RESENT}")))
+    } else if ticket != 0 {
+        Some(Place::new(ticket.to_string()))
+    } else {
+        None
+    }
 }
 
 pub(crate) async fn acquire(dispatcher: &Dispatcher, claim: &Claim) -> Result<Attempt> {
@@ -50,17 +56,20 @@ pub(crate) async fn acquire(dispatcher: &Dispatcher, claim: &Claim) -> Result<At
 
 pub(crate) async fn extend(dispatcher: &Dispatcher, claim: &Claim) -> Result<Extension> {
     let outcome = dispatcher.extend(Operation::of(claim, Action::Extend { ttl: claim.ttl })).await?;
-    Ok(match (outcome.status, claim.place.clone()) {
-        (Status::Succeeded, Some(place)) => Extension::extended_at(outcome.remaining, place),
-        (Status::Succeeded, None) => Extension::extended(outcome.remaining),
-        _ => Extension::Lost,
-    })
+    if outcome.status != Status::Succeeded {
+        return Ok(Extension::Lost);
+    }
+    match claim.place.clone() {
+        Some(place) => Ok(Extension::extended_at(outcome.remaining, place)),
+        None => Ok(Extension::extended(outcome.remaining)),
+    }
 }
 
 pub(crate) async fn release(dispatcher: &Dispatcher, claim: &Claim) -> Result<Release> {
     let action = Action::Release { needs_tombstone: claim.unsure || was_resent(claim) };
     let outcome = dispatcher.execute(Operation::of(claim, action)).await?;
     match release_result(&outcome) {
+        // For a claim that was never granted the lock, the lost response does not matter.
         Err(_) if claim.token.is_none() => Ok(Release::NotHeld),
         result => result,
     }

@@ -9,6 +9,9 @@ const LOCKS: &str = include_str!("schema_v1.sql");
 const WATERMARKS: &str = include_str!("watermarks_v1.sql");
 const SECOND_PROCEDURE: &str = include_str!("execute_v2.sql");
 
+/// The server truncates longer identifiers.
+const MAX_NAME_BYTES: usize = 63;
+
 /// The objects that are created together.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
@@ -33,12 +36,13 @@ pub(crate) struct Schema(String);
 impl Schema {
     pub(crate) const DEFAULT: &str = "fencelock";
 
-    /// The version that `schema_v1.sql` defines. A later one supports this client if it keeps the objects of this one.
+    /// The version that `schema_v1.sql` defines. This client also works with a later version that keeps its objects.
     pub(crate) const VERSION: i32 = 1;
 
     pub(crate) fn new(name: &str) -> Result<Self> {
-        // The server truncates a longer name, and `pg_temp` is a different schema in each session.
-        if !(1..=63).contains(&name.len()) || name.contains(char::is_control) || name.starts_with("pg_") {
+        let has_valid_length = (1..=MAX_NAME_BYTES).contains(&name.len());
+        // The prefix is reserved. For example, `pg_temp` is a different schema in each session.
+        if !has_valid_length || name.contains(char::is_control) || name.starts_with("pg_") {
             let message = "invalid schema: expected 1 to 63 bytes, without control characters or the prefix pg_";
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
@@ -55,33 +59,49 @@ impl Schema {
         format!("CALL {self}.lock_execute_v{version}($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, NULL)")
     }
 
-    /// Returns the statements that create tables and routines. Even `CREATE SCHEMA IF NOT EXISTS` needs a permission on
-    /// the database, so it is optional.
-    pub(crate) fn definition(&self, part: Part, creates_schema: bool) -> String {
-        let objects = self.fill_in(&part.sql());
-        if creates_schema { format!("CREATE SCHEMA IF NOT EXISTS {self};\n\n{objects}") } else { objects }
+    /// Returns the statement that creates the empty schema.
+    pub(crate) fn create_schema(&self) -> String {
+        format!("CREATE SCHEMA IF NOT EXISTS {self};\n\n")
     }
 
-    fn fill_in(&self, sql: &str) -> String {
+    /// Returns the statements that create the tables and routines of `part`.
+    pub(crate) fn create_objects(&self, part: Part) -> String {
+        // The routines' bodies contain the schema's name, so they need a dollar quote that does not occur in the name.
         let mut tag = String::new();
         while self.0.contains(&format!("${tag}$")) {
             tag.push('q');
         }
-        sql.replace("@quote@", &format!("${tag}$")).replace("@schema@", &self.to_string())
+        part.sql().replace("@quote@", &format!("${tag}$")).replace("@schema@", &self.to_string())
     }
 
     /// Returns the statements that let `role` use locks, one per line.
     pub(crate) fn grants(&self, role: &str) -> String {
         let role = quote(role);
-        let sql = Part::Everything.sql();
-        let definitions = sql.lines().filter(|line| line.starts_with("CREATE ") && !line.starts_with("CREATE TABLE"));
-        let routines = definitions.filter_map(|line| Some(line.split_once("@schema@.")?.1.split_once('(')?.0));
-        let mut objects = vec![format!("USAGE ON SCHEMA {self}")];
-        objects.push(format!("SELECT, INSERT, UPDATE, DELETE ON {self}.lock_claims, {self}.lock_stripes"));
-        objects.push(format!("SELECT, INSERT, UPDATE, DELETE ON {self}.lock_watermarks"));
-        objects.extend(routines.map(|routine| format!("EXECUTE ON ROUTINE {self}.{routine}")));
-        objects.iter().fold("\n".to_owned(), |sql, object| sql + &format!("GRANT {object} TO {role};\n"))
+        let mut permissions = vec![
+            format!("USAGE ON SCHEMA {self}"),
+            format!("SELECT, INSERT, UPDATE, DELETE ON {self}.lock_claims, {self}.lock_stripes"),
+            format!("SELECT, INSERT, UPDATE, DELETE ON {self}.lock_watermarks"),
+        ];
+        for routine in Part::Everything.sql().lines().filter_map(created_routine) {
+            permissions.push(format!("EXECUTE ON ROUTINE {self}.{routine}"));
+        }
+
+        let mut sql = "\n".to_owned();
+        for permission in permissions {
+            sql += &format!("GRANT {permission} TO {role};\n");
+        }
+        sql
     }
+}
+
+/// Returns the name in a line such as `CREATE PROCEDURE @schema@.name(`.
+fn created_routine(line: &str) -> Option<&str> {
+    if !line.starts_with("CREATE ") || line.starts_with("CREATE TABLE") {
+        return None;
+    }
+    let (_, signature) = line.split_once("@schema@.")?;
+    let (name, _) = signature.split_once('(')?;
+    Some(name)
 }
 
 impl Part {

@@ -28,16 +28,18 @@ const QUERY: &str = "
         )
     FROM (SELECT) AS always LEFT JOIN pg_namespace AS n ON nspname = $1";
 
-/// One routine of each part of the schema.
-const ROUTINES: [&str; 3] = ["lock_schema_version", "lock_write_watermark_v1", "lock_execute_v2"];
+// One routine of each part of the schema, which shows whether that part exists.
+const LOCKS_ROUTINE: &str = "lock_schema_version";
+const WATERMARKS_ROUTINE: &str = "lock_write_watermark_v1";
+const SECOND_PROCEDURE: &str = "lock_execute_v2";
 
 #[derive(Clone, Copy)]
 pub(crate) struct Layout {
     pub(crate) has_schema: bool,
     pub(crate) has_locks: bool,
     pub(crate) has_watermarks: bool,
-    /// Whether the schema has only the first procedure, and the role may add the second one. It has to own the first,
-    /// because other roles execute what it creates.
+    /// Whether the schema has only the first procedure, and the role may add the second one. The role has to own
+    /// the first procedure, because other roles will execute the new one.
     pub(crate) can_upgrade: bool,
     /// Whether logical replication writes to the lock tables.
     pub(crate) is_subscribed: bool,
@@ -49,19 +51,22 @@ pub(crate) struct Layout {
 
 impl Layout {
     pub(crate) fn query(schema: &Schema) -> Statement {
-        Statement::select(QUERY).bind(schema.name().to_owned(), Type::TEXT).bind(ROUTINES.to_vec(), Type::TEXT_ARRAY)
+        let routines = vec![LOCKS_ROUTINE, WATERMARKS_ROUTINE, SECOND_PROCEDURE];
+        Statement::select(QUERY).bind(schema.name().to_owned(), Type::TEXT).bind(routines, Type::TEXT_ARRAY)
     }
 
     pub(crate) fn parse(rows: &[Row]) -> Result<Self> {
         let row = rows.first();
-        let found: Vec<&str> = column(row, 2)?;
-        let [has_locks, has_watermarks, has_second] = ROUTINES.map(|routine| found.contains(&routine));
+        let routines: Vec<&str> = column(row, 2)?;
+        let has_schema: bool = column(row, 0)?;
+        let may_add_procedure: bool = column(row, 1)?;
+        let may_call_second: bool = column(row, 3)?;
         Ok(Self {
-            has_schema: column(row, 0)?,
-            has_locks,
-            has_watermarks,
-            can_upgrade: !has_second && column(row, 1)?,
-            procedure: if column(row, 3)? { Procedure::Second } else { Procedure::First },
+            has_schema,
+            has_locks: routines.contains(&LOCKS_ROUTINE),
+            has_watermarks: routines.contains(&WATERMARKS_ROUTINE),
+            can_upgrade: may_add_procedure && !routines.contains(&SECOND_PROCEDURE),
+            procedure: if may_call_second { Procedure::Second } else { Procedure::First },
             can_publish_schemas: column(row, 4)?,
             is_subscribed: column(row, 5)?,
         })

@@ -2,6 +2,7 @@
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::FusedFuture;
@@ -32,7 +33,17 @@ pub(crate) struct SessionStatus {
     is_logged: bool,
 }
 
-type Peer = (Arc<str>, StreamStatus);
+struct Peer {
+    server: Arc<str>,
+    stream: StreamStatus,
+}
+
+/// The final result of a statement, from a connection that is still usable.
+struct Completed {
+    result: Result<Vec<Row>>,
+    connection: Connection,
+    is_copy: bool,
+}
 
 impl SessionStatus {
     pub(crate) fn logged() -> Self {
@@ -41,12 +52,14 @@ impl SessionStatus {
 
     /// Returns the server, if the connection is open.
     pub(crate) fn server(&self) -> Option<Arc<str>> {
-        let connection = lock(&self.connection);
-        connection.as_ref().filter(|(_, stream)| !stream.is_closed()).map(|(server, _)| Arc::clone(server))
+        match &*lock(&self.connection) {
+            Some(peer) if !peer.stream.is_closed() => Some(Arc::clone(&peer.server)),
+            _ => None,
+        }
     }
 
     fn set(&self, connection: Option<&Connection>) {
-        let peer = connection.map(|it| (Arc::clone(&it.server), it.status.clone()));
+        let peer = connection.map(|open| Peer { server: Arc::clone(&open.server), stream: open.status.clone() });
         *lock(&self.connection) = peer;
     }
 }
@@ -78,7 +91,7 @@ impl Session {
         if let Some(connection) = self.connection.take().filter(|connection| !connection.is_closed()) {
             return Ok(connection);
         }
-        // Each request would otherwise copy this large future.
+        // Boxed, since each request would otherwise copy this large future.
         let connection = Box::pin(self.dialer.dial(None)).await?;
         self.log_connected(&connection);
         self.status.set(Some(&connection));
@@ -92,42 +105,36 @@ impl Session {
     }
 
     /// Executes a statement. If the connection fails or the response is overdue, sends a copy over a new connection,
-    /// and keeps the one that responds first. An extension waits for longer than a request's timeout, and gets a new
-    /// copy after each of those.
+    /// and keeps the connection that responds first.
+    ///
+    /// Most statements get one such round, which lasts for the request timeout. An extension waits longer for its
+    /// response, and sends a new copy in each round.
     pub(crate) async fn execute(&mut self, statement: &Statement) -> Result<Vec<Row>> {
         let first = self.take_connection().await?;
         let server = Arc::clone(&first.server);
-        let overdue = statement.resend_after + first.latency.max(first.commit_latency);
-        let round = self.dialer.timeouts.request();
+        let overdue_after = statement.resend_after + first.latency.max(first.commit_latency);
+        let round_limit = self.dialer.timeouts.request();
         let limit = self.dialer.timeouts.response();
-        let send = async |connection: Option<Connection>| {
-            let is_copy = connection.is_none();
-            let mut connection = match connection {
-                Some(connection) => connection,
-                None => Box::pin(self.dialer.dial(None)).await?,
-            };
-            self.resends.fetch_add(u64::from(is_copy), Ordering::Relaxed);
-            let result = connection.execute(statement, if is_copy { round } else { limit }).await;
-            match result.map_err(|error| error.in_context(context(&connection.server))) {
-                Err(error) if connection.is_closed() || needs_new_connection(&error) => Err(error),
-                // The copy may have failed only because it waited for the original.
-                Err(error) if is_copy && error.is_retryable() => Err(error),
-                result => Ok((connection, is_copy, result)),
-            }
-        };
-        let mut original = pin!(send(Some(first)).fuse());
+        let has_one_round = limit == round_limit;
+
+        let mut original = pin!(send(first, statement, limit).fuse());
         let rounds = async {
             loop {
-                let attempts = vec![original.as_mut().left_future(), send(None).right_future()];
-                let result = timeout(round, first_success(attempts, overdue)).await;
-                if result.is_ok() || original.is_terminated() || limit == round {
-                    return result.ok();
+                let copy = send_copy(&self.dialer, &self.resends, statement, round_limit);
+                let attempts = vec![original.as_mut().left_future(), copy.right_future()];
+                if let Ok(response) = timeout(round_limit, first_success(attempts, overdue_after)).await {
+                    return Some(response);
+                }
+                if original.is_terminated() || has_one_round {
+                    return None;
                 }
             }
         };
-        let response = timeout(limit, rounds).await.ok().flatten();
+        // `None` stands for either timeout.
+        let response = timeout(limit, rounds).await.unwrap_or(None);
+
         let result = match response {
-            Some(Ok((connection, is_copy, result))) => {
+            Some(Ok(Completed { result, connection, is_copy })) => {
                 report_progress();
                 if is_copy {
                     self.log_connected(&connection);
@@ -143,6 +150,27 @@ impl Session {
         };
         self.status.set(self.connection.as_ref());
         result
+    }
+}
+
+/// Sends a statement. Fails only if the connection has become unusable, so that a copy may still succeed.
+async fn send(mut connection: Connection, statement: &Statement, limit: Duration) -> Result<Completed> {
+    let result = connection.execute(statement, limit).await;
+    match result.map_err(|error| error.in_context(context(&connection.server))) {
+        Err(error) if connection.is_closed() || needs_new_connection(&error) => Err(error),
+        result => Ok(Completed { result, connection, is_copy: false }),
+    }
+}
+
+/// Sends a statement again over a new connection, and counts that in `resends`.
+async fn send_copy(dialer: &Dialer, resends: &AtomicU64, statement: &Statement, limit: Duration) -> Result<Completed> {
+    let connection = Box::pin(dialer.dial(None)).await?;
+    resends.fetch_add(1, Ordering::Relaxed);
+    let Completed { result, connection, .. } = send(connection, statement, limit).await?;
+    match result {
+        // The copy may have failed only because it waited for the original.
+        Err(error) if error.is_retryable() => Err(error),
+        result => Ok(Completed { result, connection, is_copy: true }),
     }
 }
 

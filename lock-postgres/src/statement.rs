@@ -1,3 +1,4 @@
+//! SQL statements with their parameters, and how queries are routed to the primary.
 use std::time::Duration;
 
 use tokio_postgres::types::{ToSql, Type};
@@ -8,7 +9,7 @@ pub(crate) const RESEND_AFTER: Duration = Duration::from_millis(500);
 /// SQL and its parameters. It may be resent, so it must be safe to execute twice.
 pub(crate) struct Statement {
     pub(crate) sql: String,
-    pub(crate) parameters: Vec<(Box<dyn ToSql + Send + Sync>, Type)>,
+    pub(crate) parameters: Vec<Parameter>,
     /// Whether the SQL has several statements, which run in one transaction and return nothing.
     pub(crate) is_script: bool,
     /// Whether the objects that it needs are created if they are missing.
@@ -16,6 +17,17 @@ pub(crate) struct Statement {
     /// Whether it is sent often enough to be prepared.
     pub(crate) is_frequent: bool,
     pub(crate) resend_after: Duration,
+}
+
+pub(crate) struct Parameter {
+    value: Box<dyn ToSql + Send + Sync>,
+    pub(crate) sql_type: Type,
+}
+
+impl Parameter {
+    pub(crate) fn value(&self) -> &(dyn ToSql + Sync) {
+        &*self.value
+    }
 }
 
 impl Statement {
@@ -52,12 +64,13 @@ impl Statement {
 
     /// Appends a parameter.
     pub(crate) fn bind(mut self, value: impl ToSql + Send + Sync + 'static, sql_type: Type) -> Self {
-        self.parameters.push((Box::new(value), sql_type));
+        self.parameters.push(Parameter { value: Box::new(value), sql_type });
         self
     }
 }
 
 /// Formats a timeout as the value of `lock_timeout`, for which 0 would mean no limit.
 pub(crate) fn timeout_setting(timeout: Duration) -> String {
-    timeout.as_millis().clamp(1, i32::MAX.unsigned_abs().into()).to_string()
+    let millis = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
+    millis.max(1).to_string()
 }

@@ -1,5 +1,5 @@
 //! libpq's TLS modes, on the TLS of `lock-net`.
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 
 use lock_core::{Error, ErrorKind, Result, Tls};
@@ -21,7 +21,7 @@ pub(crate) struct TlsPolicy {
     pub(crate) negotiation: SslNegotiation,
     /// Whether the configuration sets the mode, so that the environment does not.
     pub(crate) has_mode: bool,
-    /// The same for the trusted certificates.
+    /// Whether the configuration decides which certificates are trusted, so that the environment does not.
     pub(crate) has_roots: bool,
 }
 
@@ -48,7 +48,8 @@ impl TlsPolicy {
     }
 
     pub(crate) fn preferred() -> Self {
-        Self { settings: HAS_TLS.then(|| Tls::new().without_verification()), ..Self::disabled() }
+        let settings = if HAS_TLS { Some(Tls::new().without_verification()) } else { None };
+        Self { settings, ..Self::disabled() }
     }
 
     pub(crate) fn required(tls: Tls) -> Self {
@@ -56,24 +57,40 @@ impl TlsPolicy {
     }
 
     pub(crate) fn security(&self) -> Security {
-        match self.settings.as_ref().filter(|_| self.is_required) {
-            None => Security::Optional,
-            Some(tls) if !tls.verifies_server() => Security::Encrypted,
-            Some(_) if self.checks_name => Security::VerifiedName,
-            Some(_) => Security::VerifiedChain,
+        let Some(tls) = &self.settings else { return Security::Optional };
+        if !self.is_required {
+            Security::Optional
+        } else if !tls.verifies_server() {
+            Security::Encrypted
+        } else if !self.checks_name {
+            Security::VerifiedChain
+        } else {
+            Security::VerifiedName
         }
+    }
+
+    /// Returns the file with the trusted certificates.
+    pub(crate) fn ca(&self) -> Option<&Path> {
+        self.settings.as_ref()?.ca()
     }
 
     /// Returns this policy with mandatory TLS of this `security`. Without `ca`, it trusts the system's roots.
     pub(crate) fn requiring(&self, security: Security, ca: Option<PathBuf>) -> Self {
         let old = self.settings.clone().unwrap_or_default();
-        let mut tls = ca.into_iter().fold(Tls::new(), Tls::with_ca);
-        tls = old.server_name().into_iter().fold(tls, Tls::with_server_name);
+        let mut tls = Tls::new();
+        if let Some(ca) = ca {
+            tls = tls.with_ca(ca);
+        }
+        if let Some(name) = old.server_name() {
+            tls = tls.with_server_name(name);
+        }
         if let Some((certificate, key)) = old.identity() {
             tls = tls.with_identity(certificate, key);
         }
-        let settings = Some(if security > Security::Encrypted { tls } else { tls.without_verification() });
-        Self { settings, is_required: true, checks_name: security == Security::VerifiedName, ..*self }
+        if security < Security::VerifiedChain {
+            tls = tls.without_verification();
+        }
+        Self { settings: Some(tls), is_required: true, checks_name: security == Security::VerifiedName, ..*self }
     }
 
     /// Reads the certificates for a connection to `host`.
@@ -83,17 +100,23 @@ impl TlsPolicy {
         } else {
             loader.load_for_any_name(self.settings.as_ref(), host).await?
         };
-        Ok(Handshake(client.map(|client| client.with_alpn("postgresql"))))
+        Ok(Handshake { client: client.map(|client| client.with_alpn("postgresql")) })
     }
 }
 
 /// The handshake that tokio-postgres starts once the server has agreed to TLS.
-#[derive(Clone, Default)]
-pub(crate) struct Handshake(Option<TlsClient>);
+#[derive(Clone)]
+pub(crate) struct Handshake {
+    client: Option<TlsClient>,
+}
 
 impl Handshake {
+    pub(crate) fn disabled() -> Self {
+        Self { client: None }
+    }
+
     pub(crate) fn is_enabled(&self) -> bool {
-        self.0.is_some()
+        self.client.is_some()
     }
 }
 
@@ -104,7 +127,7 @@ impl TlsConnect<Transport> for Handshake {
 
     fn connect(self, transport: Transport) -> Self::Future {
         Box::pin(async move {
-            let client = self.0.ok_or_else(|| Error::new(ErrorKind::Unexpected, "TLS is disabled"))?;
+            let client = self.client.ok_or_else(|| Error::new(ErrorKind::Unexpected, "TLS is disabled"))?;
             transport.start_tls(&client).await
         })
     }

@@ -9,6 +9,16 @@ use sha2::{Digest, Sha256, Sha384, Sha512};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::tls::{ChannelBinding, TlsStream};
 
+// The object identifiers of signature algorithms.
+const RSA_SHA1: &str = "1.2.840.113549.1.1.5";
+const RSA_SHA256: &str = "1.2.840.113549.1.1.11";
+const RSA_SHA384: &str = "1.2.840.113549.1.1.12";
+const RSA_SHA512: &str = "1.2.840.113549.1.1.13";
+const ECDSA_SHA1: &str = "1.2.840.10045.4.1";
+const ECDSA_SHA256: &str = "1.2.840.10045.4.3.2";
+const ECDSA_SHA384: &str = "1.2.840.10045.4.3.3";
+const ECDSA_SHA512: &str = "1.2.840.10045.4.3.4";
+
 pub(crate) struct Transport {
     stream: Stream,
     certificate: Option<ServerCertificate>,
@@ -27,18 +37,21 @@ impl Transport {
 
 impl TlsStream for Transport {
     fn channel_binding(&self) -> ChannelBinding {
-        let hash = self.certificate.as_ref().and_then(end_point_hash);
-        hash.map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
+        match self.certificate.as_ref().and_then(end_point_hash) {
+            Some(hash) => ChannelBinding::tls_server_end_point(hash),
+            None => ChannelBinding::none(),
+        }
     }
 }
 
 /// Computes `tls-server-end-point` (RFC 5929), which uses the hash function of the certificate's signature.
-fn end_point_hash(ServerCertificate { der, signature_algorithm, .. }: &ServerCertificate) -> Option<Vec<u8>> {
-    // RSA, then ECDSA. SHA-256 replaces SHA-1.
-    match signature_algorithm.strip_prefix("1.2.840.")? {
-        "113549.1.1.5" | "113549.1.1.11" | "10045.4.1" | "10045.4.3.2" => Some(Sha256::digest(der).to_vec()),
-        "113549.1.1.12" | "10045.4.3.3" => Some(Sha384::digest(der).to_vec()),
-        "113549.1.1.13" | "10045.4.3.4" => Some(Sha512::digest(der).to_vec()),
+fn end_point_hash(certificate: &ServerCertificate) -> Option<Vec<u8>> {
+    let der = &certificate.der;
+    match certificate.signature_algorithm.as_str() {
+        // The RFC replaces SHA-1 with SHA-256.
+        RSA_SHA1 | ECDSA_SHA1 | RSA_SHA256 | ECDSA_SHA256 => Some(Sha256::digest(der).to_vec()),
+        RSA_SHA384 | ECDSA_SHA384 => Some(Sha384::digest(der).to_vec()),
+        RSA_SHA512 | ECDSA_SHA512 => Some(Sha512::digest(der).to_vec()),
         _ => None,
     }
 }

@@ -18,11 +18,13 @@ const WAITER_INTERVAL: Duration = Duration::from_millis(50);
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) async fn watch(dispatcher: &Dispatcher, listener: &Arc<Listener>, claim: &Claim, what: Watching) {
-    let (event, topic) = match what {
-        Watching::Grant => (Event::Loss, claim.owner.to_string()),
-        _ if claim.may_queue => (Event::Turn, claim.owner.to_string()),
-        _ => (Event::Vacancy, stripe(&claim.name).to_string()),
+    let event = match what {
+        Watching::Grant => Event::Loss,
+        _ if claim.may_queue => Event::Turn,
+        _ => Event::Vacancy,
     };
+    // The server can notify a claim by its owner only if the claim has a row.
+    let topic = if event == Event::Vacancy { stripe(&claim.name).to_string() } else { claim.owner.to_string() };
     wait(dispatcher, listener, topic, event, |action| Operation::of(claim, action)).await;
 }
 
@@ -33,10 +35,12 @@ pub(crate) async fn watch_holder(
     name: &LockName,
     seen: Option<&Holder>,
 ) {
-    let check = |action| Operation::new(name, seen.map(|seen| seen.owner.clone()).unwrap_or_default(), action);
+    let seen_owner = seen.map_or("", |seen| &seen.owner);
+    let check = |action| Operation::new(name, seen_owner.to_owned(), action);
     wait(dispatcher, listener, stripe(name).to_string(), Event::Holder, check).await;
 }
 
+/// Returns when `event` may have occurred. Never returns after a permanent error: the core then polls.
 async fn wait(
     dispatcher: &Dispatcher,
     listener: &Arc<Listener>,

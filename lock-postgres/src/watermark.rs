@@ -16,16 +16,23 @@ const PAGE_SIZE: usize = 1000;
 const SINGLE_CALLS: u64 = 8;
 
 pub(crate) async fn raise(dispatcher: &Dispatcher, dialer: &Dialer, name: &LockName, to: u64) -> Result<u64> {
-    if dispatcher.count_watermark_call() > SINGLE_CALLS {
+    let calls = dispatcher.count_watermark_call();
+    if calls > SINGLE_CALLS {
         match dispatcher.raise(Raise { name: name.clone(), to }).await {
+            // Fall back to a single call, which can create the table and set its own isolation level.
             Err(error) if is_undefined(&error) || has_code(&error, &[SqlState::T_R_SERIALIZATION_FAILURE]) => {}
             result => return result,
         }
     }
-    if to > 0 {
-        let raise = write(dialer, name, Some(to.cast_signed()));
-        return value(dispatcher.query(Statement { creates_schema: true, ..raise }).await?.first());
+    if to == 0 {
+        return read(dispatcher, dialer, name).await;
     }
+    let statement = Statement { creates_schema: true, ..write(dialer, name, Some(to.cast_signed())) };
+    let rows = dispatcher.query(statement).await?;
+    value(rows.first())
+}
+
+async fn read(dispatcher: &Dispatcher, dialer: &Dialer, name: &LockName) -> Result<u64> {
     let sql = format!("SELECT value FROM {}.lock_watermarks WHERE name = $1", dialer.config.schema);
     let rows =
         query(dispatcher, || Statement::select(&sql).bind(name.as_str().as_bytes().to_vec(), Type::BYTEA)).await?;
@@ -41,13 +48,22 @@ pub(crate) async fn list(dispatcher: &Dispatcher, dialer: &Dialer, after: Option
     let select = format!("SELECT name FROM {schema}.lock_watermarks WHERE name > $1 ORDER BY name LIMIT {PAGE_SIZE}");
     let after = after.map_or("", LockName::as_str).as_bytes();
     let rows = query(dispatcher, || Statement::select(&select).bind(after.to_vec(), Type::BYTEA)).await?;
-    let names = rows.iter().map(|row| column::<Vec<u8>>(Some(row), 0)).collect::<Result<Vec<_>>>()?;
-    let names = names.into_iter().filter_map(|name| LockName::new(String::from_utf8(name).ok()?).ok());
-    let mut page = Page::last(Vec::from_iter(names));
-    page.next = page.items.last().filter(|_| rows.len() == PAGE_SIZE).cloned();
+
+    let mut page = Page::last(Vec::new());
+    for row in &rows {
+        if let Ok(text) = String::from_utf8(column(Some(row), 0)?)
+            && let Ok(name) = LockName::new(text)
+        {
+            page.items.push(name);
+        }
+    }
+    if rows.len() == PAGE_SIZE {
+        page.next = page.items.last().cloned();
+    }
     Ok(page)
 }
 
+/// Returns the statement that raises a watermark to `value`, or deletes it if that is `None`.
 fn write(dialer: &Dialer, name: &LockName, value: Option<i64>) -> Statement {
     Statement::new(format!("CALL {}.lock_write_watermark_v1($1, $2, $3)", dialer.config.schema))
         .bind(name.as_str().as_bytes().to_vec(), Type::BYTEA)

@@ -22,11 +22,17 @@ pub(crate) struct Raise {
     pub(crate) to: u64,
 }
 
+impl Raise {
+    pub(crate) fn is_read(&self) -> bool {
+        self.to == 0
+    }
+}
+
 /// Returns the statement for `raises`, which are either all reads or all writes.
 pub(crate) fn statement(dialer: &Dialer, raises: &[Raise]) -> Statement {
     let table = format!("{}.lock_watermarks", dialer.config.schema);
     let names = Vec::from_iter(raises.iter().map(|raise| raise.name.as_str().as_bytes().to_vec()));
-    let statement = if raises[0].to == 0 {
+    let statement = if raises[0].is_read() {
         Statement::select(&format!("SELECT name, value FROM {table} WHERE name = ANY ($1)"))
             .bind(names, Type::BYTEA_ARRAY)
     } else {
@@ -52,5 +58,7 @@ pub(crate) fn values(rows: &[Row], raises: &[Raise]) -> Result<Vec<u64>> {
         let value = u64::try_from(column::<i64>(Some(row), 1)?).map_err(|_| invalid_response())?;
         stored.insert(column::<&[u8]>(Some(row), 0)?, value);
     }
-    Ok(Vec::from_iter(raises.iter().map(|raise| stored.get(raise.name.as_str().as_bytes()).copied().unwrap_or(0))))
+    // A watermark without a row has the value 0.
+    let value_of = |raise: &Raise| stored.get(raise.name.as_str().as_bytes()).copied().unwrap_or(0);
+    Ok(raises.iter().map(value_of).collect())
 }

@@ -17,8 +17,7 @@ use crate::session::{Session, SessionStatus};
 use crate::statement::Statement;
 use crate::watermark_batch::{self, Raise};
 
-/// The most operations in one transaction, which blocks other clients on their stripes until it commits. After a
-/// turn of the extensions it is twice that, or a few held locks would cost a distant client half of its throughput.
+/// The maximum number of operations in one transaction, which blocks other clients on their stripes until it commits.
 const MAX_BATCH: usize = 256;
 
 /// How often a client that acquires locks deletes expired rows.
@@ -45,6 +44,13 @@ struct Member {
     operation: Operation,
     reply: Reply<Outcome>,
     scope: CallScope,
+}
+
+/// Which jobs a worker sends next.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    Extensions,
+    Others,
 }
 
 /// What a worker reports about itself.
@@ -77,9 +83,9 @@ impl Job {
 
     fn fail(self, error: Error) {
         match self {
-            Self::Operation(_, reply) => drop(reply.send(Err(error))),
-            Self::Query(_, reply) => drop(reply.send(Err(error))),
-            Self::Watermark(_, reply) => drop(reply.send(Err(error))),
+            Self::Operation(_, reply) => respond(reply, Err(error)),
+            Self::Query(_, reply) => respond(reply, Err(error)),
+            Self::Watermark(_, reply) => respond(reply, Err(error)),
         }
     }
 }
@@ -100,34 +106,59 @@ impl Worker {
         sender
     }
 
-    /// Extensions and other jobs take turns, so that neither can starve.
     async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Request>) {
-        let mut has_extended = false;
+        let mut previous_turn = Turn::Others;
         loop {
             if self.extensions.is_empty() && self.others.is_empty() {
                 let Some(request) = queue.recv().await else { return };
                 self.push(request);
             }
+
             // Connecting comes first, so that a job that is cancelled meanwhile is not sent.
             let connected = self.session.connect().await;
             while let Ok(request) = queue.try_recv() {
                 self.push(request);
             }
             if let Err(error) = connected {
-                self.extensions.drain(..).chain(self.others.drain(..)).for_each(|it| it.job.fail(error.clone()));
+                for request in self.extensions.drain(..).chain(self.others.drain(..)) {
+                    request.job.fail(error.clone());
+                }
                 continue;
             }
-            let max_batch = if has_extended && !self.others.is_empty() { 2 * MAX_BATCH } else { MAX_BATCH };
-            has_extended = self.others.is_empty() || !(has_extended || self.extensions.is_empty());
-            self.set_busy(!has_extended);
-            self.send_next(has_extended, max_batch).await;
+
+            let turn = self.turn_after(previous_turn);
+            // Jobs that have waited for the extensions get a double batch. Otherwise a few held locks would cost a
+            // distant client half of its throughput.
+            let has_waited = previous_turn == Turn::Extensions && turn == Turn::Others;
+            let max_batch = if has_waited { 2 * MAX_BATCH } else { MAX_BATCH };
+            self.set_busy(turn == Turn::Others);
+            self.send_next(turn, max_batch).await;
             self.set_busy(false);
+            previous_turn = turn;
+        }
+    }
+
+    /// Extensions and other jobs take turns, so that neither can starve.
+    fn turn_after(&self, previous: Turn) -> Turn {
+        if self.others.is_empty() {
+            return Turn::Extensions;
+        }
+        if self.extensions.is_empty() {
+            return Turn::Others;
+        }
+        match previous {
+            Turn::Extensions => Turn::Others,
+            Turn::Others => Turn::Extensions,
         }
     }
 
     /// Only a change wakes the overdue extensions, of which there can be thousands.
     fn set_busy(&self, is_busy: bool) {
-        self.is_busy.send_if_modified(|current| std::mem::replace(current, is_busy) != is_busy);
+        self.is_busy.send_if_modified(|current| {
+            let has_changed = *current != is_busy;
+            *current = is_busy;
+            has_changed
+        });
     }
 
     fn push(&mut self, request: Request) {
@@ -136,13 +167,18 @@ impl Worker {
     }
 
     /// Sends the first query, the operations up to the next query, or all reads or all writes of watermarks.
-    async fn send_next(&mut self, extends: bool, max_batch: usize) {
-        let jobs = if extends { &mut self.extensions } else { &mut self.others };
+    async fn send_next(&mut self, turn: Turn, max_batch: usize) {
+        let jobs = match turn {
+            Turn::Extensions => &mut self.extensions,
+            Turn::Others => &mut self.others,
+        };
         if let Some(Request { job: Job::Watermark(first, _), .. }) = jobs.front() {
-            let is_read = first.to == 0;
+            let is_read = first.is_read();
             return self.send_watermarks(is_read).await;
         }
+
         let mut batch = Vec::new();
+        // Operations may overtake watermarks. These are set aside, and then return to the front of the queue.
         let mut watermarks = Vec::new();
         while batch.len() < max_batch
             && let Some(Request { job, scope }) = jobs.pop_front()
@@ -152,15 +188,21 @@ impl Worker {
                 Job::Operation(operation, reply) => batch.push(Member { operation, reply, scope }),
                 job @ Job::Watermark(..) => watermarks.push(Request { job, scope }),
                 Job::Query(statement, reply) if batch.is_empty() && watermarks.is_empty() => {
-                    return drop(reply.send(scope.run(self.query(&statement)).await));
+                    let result = scope.run(self.query(&statement)).await;
+                    respond(reply, result);
+                    return;
                 }
-                job => {
+                // A query that is not the first job ends the batch.
+                job @ Job::Query(..) => {
                     jobs.push_front(Request { job, scope });
                     break;
                 }
             }
         }
-        watermarks.into_iter().rev().for_each(|request| jobs.push_front(request));
+        for request in watermarks.into_iter().rev() {
+            jobs.push_front(request);
+        }
+
         if !batch.is_empty() {
             self.send_batch(batch).await;
         }
@@ -173,7 +215,7 @@ impl Worker {
         for Request { job, scope } in std::mem::take(&mut self.others) {
             match job {
                 job if job.is_cancelled() => {}
-                Job::Watermark(raise, reply) if (raise.to == 0) == is_read && raises.len() < MAX_BATCH => {
+                Job::Watermark(raise, reply) if raise.is_read() == is_read && raises.len() < MAX_BATCH => {
                     raises.push(raise);
                     replies.push(reply);
                     scopes.push(scope);
@@ -184,11 +226,16 @@ impl Worker {
         if raises.is_empty() {
             return;
         }
+
         let statement = watermark_batch::statement(&self.dialer, &raises);
         let rows = CallScope::from_iter(&scopes).run(self.session.execute(&statement)).await;
         match rows.and_then(|rows| watermark_batch::values(&rows, &raises)) {
-            Ok(values) => replies.into_iter().zip(values).for_each(|(reply, value)| drop(reply.send(Ok(value)))),
-            Err(error) => replies.into_iter().for_each(|reply| drop(reply.send(Err(error.clone())))),
+            Ok(values) => {
+                for (reply, value) in replies.into_iter().zip(values) {
+                    respond(reply, Ok(value));
+                }
+            }
+            Err(error) => fail_all(replies, &error),
         }
     }
 
@@ -203,20 +250,24 @@ impl Worker {
     async fn send_batch(&mut self, mut batch: Vec<Member>) {
         batch.sort_by_key(|member| member.operation.stripe);
         let scope = CallScope::from_iter(batch.iter().map(|member| &member.scope));
-        let (operations, replies): (Vec<_>, Vec<_>) = batch.into_iter().map(|it| (it.operation, it.reply)).unzip();
+        let (operations, replies): (Vec<_>, Vec<_>) =
+            batch.into_iter().map(|member| (member.operation, member.reply)).unzip();
         let outcomes = match scope.clone().run(self.execute(&operations)).await {
             Ok(outcomes) => outcomes,
-            Err(error) => return replies.into_iter().for_each(|reply| drop(reply.send(Err(error.clone())))),
+            Err(error) => {
+                fail_all(replies, &error);
+                return;
+            }
         };
+
         for ((operation, reply), outcome) in operations.into_iter().zip(replies).zip(outcomes) {
             if outcome.status == Status::Succeeded && (operation.is_acquire() || operation.is_extension()) {
                 self.session.record_commit();
             }
-            match outcome.status {
-                Status::RowIsLocked => {
-                    self.extensions.push_back(Request { job: Job::Operation(operation, reply), scope: scope.clone() });
-                }
-                _ => drop(reply.send(Ok(outcome))),
+            if outcome.status == Status::RowIsLocked {
+                self.extensions.push_back(Request { job: Job::Operation(operation, reply), scope: scope.clone() });
+            } else {
+                respond(reply, Ok(outcome));
             }
         }
     }
@@ -226,14 +277,28 @@ impl Worker {
         if sweep {
             self.next_sweep = Instant::now() + SWEEP_INTERVAL;
         }
-        let resends = self.session.resends();
-        let result =
-            self.installer.call(&mut self.session, call(operations, sweep, self.dialer.timeouts.request())).await;
-        let was_resent = self.session.resends() != resends;
-        let result = result.and_then(|rows| match rows {
-            Some(rows) => outcomes(&rows, operations.len(), was_resent),
-            None => Ok(operations.iter().map(Operation::outcome_without_schema).collect()),
-        });
-        result.map_err(|error| if was_resent { error.with_possible_effect() } else { error })
+
+        let resends_before = self.session.resends();
+        let statement = call(operations, sweep, self.dialer.timeouts.request());
+        let response = self.installer.call(&mut self.session, statement).await;
+        let was_resent = self.session.resends() != resends_before;
+
+        let result = match response {
+            Ok(Some(rows)) => outcomes(&rows, operations.len(), was_resent),
+            Ok(None) => Ok(operations.iter().map(Operation::outcome_without_schema).collect()),
+            Err(error) => Err(error),
+        };
+        if was_resent { result.map_err(Error::with_possible_effect) } else { result }
+    }
+}
+
+/// Sends the result of a job, unless its caller was cancelled.
+fn respond<T>(reply: Reply<T>, result: Result<T>) {
+    let _ = reply.send(result);
+}
+
+fn fail_all<T>(replies: Vec<Reply<T>>, error: &Error) {
+    for reply in replies {
+        respond(reply, Err(error.clone()));
     }
 }

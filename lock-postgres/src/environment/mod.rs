@@ -1,17 +1,16 @@
 //! libpq's `PG*` variables. They can make a connection more secure, but never select a server or supply a password.
-use std::env;
-use std::ffi::OsString;
-use std::path::PathBuf;
+mod variables;
 
-use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result};
+use std::env;
+use std::path::{Path, PathBuf};
+
+use lock_core::{Error, Finding, ResolvedOptions, Result};
 use lock_net::check_tls;
 use tokio_postgres::config::ChannelBinding;
 
+use self::variables::{OPT_OUT, Variables, refused};
 use crate::PostgresConfig;
-use crate::config::Endpoint;
 use crate::tls::{Security, TlsPolicy};
-
-const OPT_OUT: &str = "if the PG* variables are meant only for other programs, add pg_env=false to the URL";
 
 /// The effect of the variables on one configuration.
 pub(crate) struct Environment {
@@ -25,51 +24,17 @@ pub(crate) struct Environment {
     password_sources: Vec<&'static str>,
 }
 
-/// Returns the value of a variable.
-struct Variables<'a>(&'a dyn Fn(&str) -> Option<OsString>);
-
-impl Variables<'_> {
-    fn get(&self, name: &str) -> Option<OsString> {
-        self.0(name).filter(|value| !value.is_empty())
-    }
-
-    fn is(&self, name: &str, value: &str) -> bool {
-        self.get(name).is_some_and(|found| found.eq_ignore_ascii_case(value))
-    }
-
-    /// Returns one of libpq's default files, if it exists.
-    fn file(&self, on_unix: &str, on_windows: &str) -> Option<PathBuf> {
-        let (base, name) = if cfg!(windows) { ("APPDATA", on_windows) } else { ("HOME", on_unix) };
-        Some(PathBuf::from(self.get(base)?).join(name)).filter(|file| file.exists())
-    }
-
-    /// Returns the security that the variables demand, and the one that does.
-    fn security(&self) -> Result<(Security, &'static str)> {
-        let security = match self.get("PGSSLMODE").as_ref().map(|mode| mode.to_str().unwrap_or_default()) {
-            None if self.is("PGREQUIRESSL", "1") => return Ok((Security::Encrypted, "PGREQUIRESSL")),
-            None | Some("disable" | "allow" | "prefer") => Security::Optional,
-            Some("require" | "no-verify") => Security::Encrypted,
-            Some("verify-ca") => Security::VerifiedChain,
-            Some("verify-full") => Security::VerifiedName,
-            Some(_) => return Err(refused("PGSSLMODE has an invalid value")),
-        };
-        Ok((security, "PGSSLMODE"))
-    }
-}
-
 impl Environment {
     pub(crate) fn of(config: &PostgresConfig) -> Self {
-        Self::with(config, &Variables(&|name| env::var_os(name)))
+        Self::with(config, &Variables { lookup: &|name| env::var_os(name) })
     }
 
     fn with(config: &PostgresConfig, variables: &Variables<'_>) -> Self {
-        let has_pgpass = variables.file(".pgpass", "postgresql/pgpass.conf").is_some();
-        let password_sources = ["PGPASSWORD", "PGPASSFILE"].into_iter().filter(|name| variables.get(name).is_some());
         let mut environment = Self {
             tls: Ok(config.tls.clone()),
             applied: Vec::new(),
             ignored: Vec::new(),
-            password_sources: password_sources.chain(has_pgpass.then_some("~/.pgpass")).collect(),
+            password_sources: variables.password_sources(),
         };
         if config.reads_environment {
             environment.tls = environment.apply(config, variables);
@@ -79,73 +44,53 @@ impl Environment {
 
     /// As in libpq, an option in the URL overrides its variable.
     fn apply(&mut self, config: &PostgresConfig, variables: &Variables<'_>) -> Result<TlsPolicy> {
-        let has_tcp = config.endpoints.iter().any(|endpoint| matches!(endpoint, Endpoint::Tcp(_)));
-        let has_socket = config.endpoints.iter().any(|endpoint| matches!(endpoint, Endpoint::Unix(_)));
-        let mut policy = if has_tcp { self.raise_security(&config.tls, variables)? } else { config.tls.clone() };
-        let is_valid = ["disable", "prefer", "require"].iter().any(|value| variables.is("PGCHANNELBINDING", value));
-        if variables.get("PGCHANNELBINDING").is_some() && !is_valid {
-            return Err(refused("PGCHANNELBINDING has an invalid value"));
-        } else if variables.is("PGCHANNELBINDING", "require") {
+        let mut policy =
+            if config.has_tcp() { self.raise_security(&config.tls, variables)? } else { config.tls.clone() };
+        if variables.requires_channel_binding()? {
             match policy.channel_binding {
-                None => self.applied.push("PGCHANNELBINDING"),
+                None => {
+                    policy.channel_binding = Some(ChannelBinding::Require);
+                    self.applied.push("PGCHANNELBINDING");
+                }
                 Some(ChannelBinding::Require) => {}
                 Some(_) => self.ignored.push("the URL overrides PGCHANNELBINDING"),
             }
-            policy.channel_binding.get_or_insert(ChannelBinding::Require);
         }
-        if variables.get("PGSERVICE").is_some() {
+        if variables.is_set("PGSERVICE") {
             self.ignored.push("PGSERVICE is set, but service files are not read");
         }
-        let has_tls = has_tcp && policy.settings.is_some();
-        let verifies = has_tcp && policy.security() >= Security::VerifiedChain;
-        let unsupported = [
-            ("PGREQUIREAUTH", None, true),
-            ("PGREQUIREPEER", None, has_socket),
-            ("PGGSSENCMODE", Some("require"), has_tcp),
-            ("PGSSLCERTMODE", Some("require"), has_tls),
-            ("PGSSLMINPROTOCOLVERSION", Some("TLSv1.3"), has_tls),
-            ("PGSSLCRL", None, verifies),
-            ("PGSSLCRLDIR", None, verifies),
-        ];
-        for (name, value, matters) in unsupported {
-            if matters && value.map_or_else(|| variables.get(name).is_some(), |value| variables.is(name, value)) {
-                return Err(refused(&format!("{name} demands a check that this client does not support")));
-            }
-        }
+        variables.check_supported(config, &policy)?;
         Ok(policy)
     }
 
+    /// Applies the variables for the TLS mode, and then those for the trusted certificates.
     fn raise_security(&mut self, configured: &TlsPolicy, variables: &Variables<'_>) -> Result<TlsPolicy> {
         let mut security = configured.security();
-        let (demanded, variable) = variables.security()?;
-        if demanded > security && configured.has_mode {
+        let demanded = variables.security()?;
+        if demanded.value > security && configured.has_mode {
             self.ignored.push("the configured TLS mode is weaker than PGSSLMODE or PGREQUIRESSL, and overrides it");
-        } else if demanded > security {
-            security = demanded;
-            self.applied.push(variable);
+        } else if demanded.value > security {
+            security = demanded.value;
+            self.applied.push(demanded.source);
         }
-        let mut ca = configured.settings.as_ref().and_then(|tls| tls.ca()).map(PathBuf::from);
+
+        let mut ca = configured.ca().map(PathBuf::from);
         // libpq's default file counts only where the environment has set the mode.
-        let default =
-            variables.file(".postgresql/root.crt", "postgresql/root.crt").filter(|_| !self.applied.is_empty());
-        let root = variables.get("PGSSLROOTCERT").map(|root| (PathBuf::from(root), "PGSSLROOTCERT"));
-        match root.or(default.map(|file| (file, "~/.postgresql/root.crt"))).filter(|_| !configured.has_roots) {
-            Some((root, source))
-                if root.as_os_str() == "system" && (!configured.has_mode || security > Security::Optional) =>
-            {
+        let allows_default_file = !self.applied.is_empty();
+        if !configured.has_roots
+            && let Some(roots) = variables.roots(allows_default_file)
+        {
+            let is_explicitly_optional = configured.has_mode && security == Security::Optional;
+            if roots.value.as_os_str() == "system" && !is_explicitly_optional {
                 security = Security::VerifiedName;
-                self.applied.push(source);
-            }
-            // With `require`, libpq verifies the chain if the file exists.
-            Some((root, source))
-                if security > Security::Encrypted || (security == Security::Encrypted && root.exists()) =>
-            {
+                self.applied.push(roots.source);
+            } else if uses_root_file(security, &roots.value) {
                 security = security.max(Security::VerifiedChain);
-                ca = Some(root);
-                self.applied.push(source);
+                ca = Some(roots.value);
+                self.applied.push(roots.source);
             }
-            _ => {}
         }
+
         if self.applied.is_empty() {
             return Ok(configured.clone());
         }
@@ -153,7 +98,9 @@ impl Environment {
             return Err(refused("PGSSLMODE=verify-ca requires PGSSLROOTCERT or sslrootcert="));
         }
         let policy = configured.requiring(security, ca);
-        policy.settings.as_ref().map_or(Ok(()), check_tls).map_err(|error| refused(&error.to_string()))?;
+        if let Some(tls) = &policy.settings {
+            check_tls(tls).map_err(|error| refused(&error.to_string()))?;
+        }
         Ok(policy)
     }
 
@@ -168,7 +115,7 @@ impl Environment {
             set("sslmode", if policy.security() == Security::VerifiedName { "verify-full" } else { "require" });
         }
         if !configured.has_roots {
-            match policy.settings.as_ref().and_then(|tls| tls.ca()) {
+            match policy.ca() {
                 Some(file) => set("sslrootcert", &file.to_string_lossy()),
                 None if is_raised && policy.security() == Security::VerifiedName => set("sslrootcert", "system"),
                 None => {}
@@ -183,34 +130,47 @@ impl Environment {
     /// Adds the variables that may have caused a failure to connect.
     pub(crate) fn explain(&self, error: Error) -> Error {
         let message = error.to_string();
-        let is_login = ["password", "SASL"].iter().any(|word| message.contains(word));
-        let hint = match (is_login, self.password_sources.join(" or "), self.applied.join(" and ")) {
-            (true, sources, _) if !sources.is_empty() => {
-                format!("this client does not read {sources}: put the password into the URL, or set password_file=")
-            }
-            (false, _, applied) if !applied.is_empty() => format!("the environment sets {applied}; {OPT_OUT}"),
-            _ => return error,
+        let is_about_password = message.contains("password") || message.contains("SASL");
+        let hint = if is_about_password && !self.password_sources.is_empty() {
+            let sources = self.password_sources.join(" or ");
+            format!("this client does not read {sources}: put the password into the URL, or set password_file=")
+        } else if !is_about_password && !self.applied.is_empty() {
+            format!("the environment sets {}; {OPT_OUT}", self.applied.join(" and "))
+        } else {
+            return error;
         };
         error.with_rejection_hint(Some(&hint))
     }
 
-    pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        if !self.applied.is_empty() {
+            findings.push(Finding::good("environment", format!("connections follow {}", self.applied.join(" and "))));
+        }
         let consequence = "lock connections can be less secure than those of other PostgreSQL clients";
         let remedy = format!("put the intended TLS options into the URL; {OPT_OUT}");
-        let applied = (!self.applied.is_empty()).then(|| format!("connections follow {}", self.applied.join(" and ")));
-        let ignored = self.ignored.iter().map(move |it| Finding::warning("environment", *it, consequence, &remedy));
-        applied.map(|found| Finding::good("environment", found)).into_iter().chain(ignored)
+        for reason in &self.ignored {
+            findings.push(Finding::warning("environment", *reason, consequence, &remedy));
+        }
+        findings
     }
 }
 
-fn refused(reason: &str) -> Error {
-    Error::new(ErrorKind::InvalidConfig, format!("{reason}; {OPT_OUT}"))
+/// Whether libpq would verify the server's certificate chain against `file`.
+fn uses_root_file(security: Security, file: &Path) -> bool {
+    match security {
+        Security::Optional => false,
+        Security::Encrypted => file.exists(),
+        Security::VerifiedChain | Security::VerifiedName => true,
+    }
 }
 
 #[cfg(test)]
 #[cfg(any(feature = "tls-aws-lc-rs", feature = "tls-ring"))]
 mod tests {
     use std::fs;
+
+    use lock_core::ErrorKind;
 
     use super::*;
 
@@ -220,9 +180,12 @@ mod tests {
 
     fn environment(options: &str, variables: &str) -> Environment {
         let config = config(options);
-        let get =
-            |name: &str| variables.split(' ').find_map(|it| Some(it.strip_prefix(name)?.strip_prefix('=')?.into()));
-        Environment::with(&config, &Variables(&get))
+        let lookup = |wanted: &str| {
+            let mut assignments = variables.split(' ').filter_map(|assignment| assignment.split_once('='));
+            let (_, value) = assignments.find(|(name, _)| *name == wanted)?;
+            Some(value.into())
+        };
+        Environment::with(&config, &Variables { lookup: &lookup })
     }
 
     #[test]
@@ -255,7 +218,7 @@ mod tests {
         ] {
             let Environment { tls, ignored, .. } = environment(options, variables);
             let policy = tls.unwrap();
-            let found = policy.settings.as_ref().and_then(|tls| tls.ca()?.to_str());
+            let found = policy.ca().and_then(Path::to_str);
             assert_eq!((policy.security(), found, ignored.len()), (security, ca, warnings), "{options} {variables}");
         }
         let policy = environment("sslcert=/c&sslkey=/k", "PGCHANNELBINDING=require PGSSLMODE=verify-full").tls.unwrap();
@@ -266,9 +229,7 @@ mod tests {
 
     #[test]
     fn the_resolved_options_give_the_same_policy_without_the_variables() {
-        let summary = |policy: TlsPolicy| {
-            (policy.security(), policy.channel_binding, policy.settings.and_then(|tls| tls.ca().map(PathBuf::from)))
-        };
+        let summary = |policy: TlsPolicy| (policy.security(), policy.channel_binding, policy.ca().map(PathBuf::from));
         let modes = ["sslmode=disable", "sslmode=require", "sslmode=verify-full", "ssl=true", "tls_verify=false"];
         for options in modes.into_iter().chain(["port=1", "sslrootcert=/own", "ca=/own", "tls_server_name=db"]) {
             for variables in [

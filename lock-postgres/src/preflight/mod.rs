@@ -1,4 +1,7 @@
+//! The preflight checks: server settings, a trial lock, the schema, notifications, and a second primary.
 mod server_settings;
+
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::{Backend, Claim, ErrorKind, Finding, Weakness};
@@ -28,13 +31,19 @@ const OLD_SNAPSHOT: &str = "
         WHERE database = current_database()
     ) AS snapshots (age, holder) WHERE age >= 5000 ORDER BY age DESC LIMIT 1";
 
-/// Checks the settings, and tries out a lock. A quick check does that only if commits wait for a standby, since a job
-/// would otherwise wait without a limit for one that is missing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Depth {
+    /// Skips the trial lock, unless commits wait for a standby. A job would wait forever if that standby is missing.
+    Quick,
+    Full,
+}
+
+/// Checks the settings, and tries out a lock.
 pub(crate) async fn essential_checks(
     backend: &dyn Backend,
     dialer: &Dialer,
     dispatcher: &Dispatcher,
-    is_quick: bool,
+    depth: Depth,
 ) -> Vec<Finding> {
     let config = &dialer.config;
     let settings = match Settings::read(dispatcher, &config.schema).await {
@@ -42,19 +51,25 @@ pub(crate) async fn essential_checks(
         Err(error) => return vec![Finding::refused("connection", error, "")],
     };
     let mut findings = settings.findings();
-    if !is_quick || settings.waits_for_standby {
+    if depth == Depth::Full || settings.waits_for_standby {
         findings.push(trial(backend, dialer, dispatcher, &settings).await);
     }
     findings.extend(installation(config, &dispatcher.installer));
     findings.extend(other_schemas(config, &settings.other_schemas));
-    // Optional TLS is no weaker than plain text, which gets no warning on any backend.
-    let required_tls = dialer.environment.tls.as_ref().ok().filter(|tls| tls.is_required);
-    findings.extend(verification_warning(required_tls.and_then(|tls| tls.settings.as_ref())).map(|mut warning| {
-        "set sslmode=verify-full, with sslrootcert= for a private authority".clone_into(&mut warning.remedy);
-        warning
-    }));
+    findings.extend(unverified_tls(dialer));
     findings.extend(dialer.environment.findings());
     findings
+}
+
+fn unverified_tls(dialer: &Dialer) -> Option<Finding> {
+    let policy = dialer.environment.tls.as_ref().ok()?;
+    // Optional TLS is no weaker than plain text, which gets no warning on any backend.
+    if !policy.is_required {
+        return None;
+    }
+    let mut warning = verification_warning(policy.settings.as_ref())?;
+    warning.remedy = "set sslmode=verify-full, with sslrootcert= for a private authority".to_owned();
+    Some(warning)
 }
 
 /// Acquires, extends and releases a lock, which creates the schema.
@@ -80,17 +95,21 @@ pub(crate) async fn all_checks(
     dispatcher: &Dispatcher,
     listener: &Listener,
 ) -> Vec<Finding> {
-    let mut findings = essential_checks(backend, dialer, dispatcher, false).await;
-    match findings.iter().find(|finding| finding.error.is_some()) {
-        Some(refusal) if refusal.check == "connection" && !refusal.found.contains(TWO_PRIMARIES) => {}
-        // A second primary may be the cause.
-        Some(_) => findings.extend(primaries(dialer).await),
-        None => {
-            let (snapshot, notifications, hosts) =
-                tokio::join!(old_snapshot(dispatcher), notifications(dialer, listener), primaries(dialer));
-            findings.extend([snapshot, Some(notifications), hosts].into_iter().flatten());
+    let mut findings = essential_checks(backend, dialer, dispatcher, Depth::Full).await;
+    if let Some(refusal) = findings.iter().find(|finding| finding.error.is_some()) {
+        let is_unreachable = refusal.check == "connection" && !refusal.found.contains(TWO_PRIMARIES);
+        if !is_unreachable {
+            // A second primary may be the cause.
+            findings.extend(primaries(dialer).await);
         }
+        return findings;
     }
+
+    let (snapshot, notifications, hosts) =
+        tokio::join!(old_snapshot(dispatcher), notifications(dialer, listener), primaries(dialer));
+    findings.extend(snapshot);
+    findings.push(notifications);
+    findings.extend(hosts);
     findings
 }
 
@@ -109,29 +128,34 @@ fn installation(config: &PostgresConfig, installer: &Installer) -> Vec<Finding> 
     if state.procedure == Some(Procedure::First) {
         let found = format!("{schema} lacks the procedure lock_execute_v2, or this role may not execute it");
         let mut note = Finding::note("schema", found, "locks are slower, and waiters can delay a holder's extensions");
-        "as an administrator, apply the output of `lockctl schema` from the line `-- Second procedure` on"
-            .clone_into(&mut note.remedy);
+        note.remedy =
+            "as an administrator, apply the output of `lockctl schema` from the line `-- Second procedure` on"
+                .to_owned();
         findings.push(note);
     }
     findings
 }
 
 fn other_schemas(config: &PostgresConfig, others: &[String]) -> Option<Finding> {
+    if others.is_empty() {
+        return None;
+    }
     let found = format!("this client uses {}, but lock tables also exist in {}", config.schema, others.join(", "));
     let consequence = "clients that use different schemas have no mutual exclusion";
     let remedy = "if they should share locks, give all the same lock_schema= and drop the unused tables; otherwise set \
                   lock_schema= to confirm this one";
-    match others {
-        [] => None,
-        _ if config.is_schema_chosen => Some(Finding::note("schemas", found, consequence)),
-        _ => Some(Finding::warning("schemas", found, consequence, remedy)),
+    if config.is_schema_chosen {
+        Some(Finding::note("schemas", found, consequence))
+    } else {
+        Some(Finding::warning("schemas", found, consequence, remedy))
     }
 }
 
 /// Returns `None` also if the role may not read the statistics.
 async fn old_snapshot(dispatcher: &Dispatcher) -> Option<Finding> {
     let rows = dispatcher.query(Statement::select(OLD_SNAPSHOT)).await.ok()?;
-    let (age, holder) = (column::<i32>(rows.first(), 0).ok()?, column::<&str>(rows.first(), 1).ok()?);
+    let age: i32 = column(rows.first(), 0).ok()?;
+    let holder: &str = column(rows.first(), 1).ok()?;
     let found = format!("{holder} holds a snapshot that is {age} transactions old");
     Some(Finding::note("snapshot", found, "until it ends, each acquisition makes that lock slower"))
 }
@@ -141,11 +165,13 @@ async fn notifications(dialer: &Dialer, listener: &Listener) -> Finding {
     if !dialer.config.listens {
         return note("notifications are disabled");
     }
-    match timeout(dialer.timeouts.request(), listener.connect()).await {
-        Ok(Ok(Some(_))) => Finding::good("notifications", "a notification arrived"),
-        Ok(Ok(None)) => note("LISTEN delivers nothing, as behind a pooler in transaction mode"),
-        Ok(Err(error)) => note(&format!("cannot listen: {error}")),
-        Err(_) => note("the check timed out"),
+    let Ok(connected) = timeout(dialer.timeouts.request(), listener.connect()).await else {
+        return note("the check timed out");
+    };
+    match connected {
+        Ok(Some(_)) => Finding::good("notifications", "a notification arrived"),
+        Ok(None) => note("LISTEN delivers nothing, as behind a pooler in transaction mode"),
+        Err(error) => note(&format!("cannot listen: {error}")),
     }
 }
 
@@ -156,23 +182,38 @@ async fn primaries(dialer: &Dialer) -> Option<Finding> {
         return None;
     }
     let limit = dialer.timeouts.request();
-    let start_time = async |index: usize| {
-        let mut connection = dialer.dial_host(index).await.ok()?;
-        let sql = "SELECT date_part('epoch', pg_postmaster_start_time())::text";
-        column::<String>(connection.execute(&Statement::select(sql), limit).await.ok()?.first(), 0).ok()
+    let requests = (0..hosts.len()).map(|index| timeout(limit, start_time(dialer, index, limit)));
+    let responses = join_all(requests).await;
+
+    let mut writable = Vec::new();
+    let mut start_times = Vec::new();
+    for (host, response) in hosts.iter().zip(responses) {
+        if let Ok(Some(start_time)) = response {
+            writable.push(host.to_string());
+            start_times.push(start_time);
+        }
+    }
+
+    let Some(first) = start_times.first() else {
+        return Some(Finding::note("hosts", "the hosts did not respond", "they were not compared"));
     };
-    let start_times = join_all((0..hosts.len()).map(|index| timeout(limit, start_time(index)))).await;
-    let writable = Vec::from_iter(hosts.iter().zip(start_times).filter_map(|(host, time)| Some((host, time.ok()??))));
-    let names = Vec::from_iter(writable.iter().map(|(host, _)| host.to_string())).join(", ");
-    Some(match writable.as_slice() {
-        [] => Finding::note("hosts", "the hosts did not respond", "they were not compared"),
-        [(_, first), others @ ..] if others.iter().any(|(_, other)| other != first) => Finding::warning(
-            "hosts",
-            format!("{TWO_PRIMARIES}: {names}"),
-            "clients on different servers have no mutual exclusion",
-            "list only one primary and its standbys",
-        )
-        .with_weakness(Weakness::UnsafeFailover),
-        _ => Finding::good("hosts", format!("the primary is {names}")),
-    })
+    let names = writable.join(", ");
+    if start_times.iter().all(|start_time| start_time == first) {
+        return Some(Finding::good("hosts", format!("the primary is {names}")));
+    }
+    let warning = Finding::warning(
+        "hosts",
+        format!("{TWO_PRIMARIES}: {names}"),
+        "clients on different servers have no mutual exclusion",
+        "list only one primary and its standbys",
+    );
+    Some(warning.with_weakness(Weakness::UnsafeFailover))
+}
+
+/// Returns when the server behind a host was started, which identifies it. Returns `None` unless it accepts writes.
+async fn start_time(dialer: &Dialer, index: usize, limit: Duration) -> Option<String> {
+    let mut connection = dialer.dial_host(index).await.ok()?;
+    let sql = "SELECT date_part('epoch', pg_postmaster_start_time())::text";
+    let rows = connection.execute(&Statement::select(sql), limit).await.ok()?;
+    column(rows.first(), 0).ok()
 }
