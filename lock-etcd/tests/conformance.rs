@@ -18,16 +18,25 @@ use crate::common::{PASSWORD, enable_auth};
 const SUBJECT: Subject<EtcdBackend> =
     Subject { kind: Kind::Etcd, open: |url| EtcdConfig::from_url(&url.parse()?).map(EtcdBackend::new), lacks: &[] };
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Setup {
+    OneServer,
+    ThreeServers,
+    NonRootUser,
+}
+
 fn main() -> ExitCode {
-    let mut suites = vec![SUBJECT.suite("one server", || start(false, None))];
+    let mut suites = vec![SUBJECT.suite("one server", || start(Setup::OneServer))];
     if Extra::enabled() {
-        suites.push(SUBJECT.suite(&Extra::TOPOLOGIES.tag("three servers"), || start(true, None)));
-        suites.push(SUBJECT.suite(&Extra::TOPOLOGIES.tag("non-root user"), || start(false, Some("app"))));
+        suites.push(SUBJECT.suite(&Extra::TOPOLOGIES.tag("three servers"), || start(Setup::ThreeServers)));
+        suites.push(SUBJECT.suite(&Extra::TOPOLOGIES.tag("non-root user"), || start(Setup::NonRootUser)));
     }
     Suite::run_together(suites)
 }
 
-async fn start(is_large: bool, user: Option<&'static str>) -> Result<Service, ServerError> {
+async fn start(setup: Setup) -> Result<Service, ServerError> {
+    let is_large = setup == Setup::ThreeServers;
+    let user = if setup == Setup::NonRootUser { Some("app") } else { None };
     let mut deployment = Deployment::start_with(Kind::Etcd, Options { is_large, ..Options::default() }).await?;
     let address = deployment.addresses()[0];
     if let Some(user) = user {
@@ -66,7 +75,8 @@ async fn queue(user: Option<&str>, address: SocketAddr, name: &LockName) -> Vec<
     let options = GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Ascend);
     let key = format!("lock/{}/", name.as_str().replace('/', "\t"));
     request(user, address, |mut client| {
-        let (key, options) = (key.clone(), options.clone());
+        let key = key.clone();
+        let options = options.clone();
         async move { client.get(key, Some(options)).await }
     })
     .await

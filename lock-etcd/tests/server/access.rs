@@ -34,7 +34,8 @@ pub(crate) async fn an_authentication_error_gives_the_reason_but_not_the_passwor
     for url in
         [format!("etcd://app:s3cret%2F%40@{address}"), format!("etcd://app@{address}?password_file={}", file.display())]
     {
-        let (backend, mut ours) = (backend(&url), claim("a"));
+        let backend = backend(&url);
+        let mut ours = claim("a");
         acquires(&backend, &mut ours).await;
         backend.release(&ours).await.unwrap();
     }
@@ -47,7 +48,9 @@ pub(crate) async fn a_user_needs_permissions_only_on_the_prefix() {
     let found = backend(&url).preflight(USUAL_TTL).await;
     assert!(found.iter().all(|finding| finding.error.is_none()), "{found:?}");
     // Waiting and listing need no further permissions.
-    let (backend, mut ours, mut waiter) = (backend(&url), claim("a"), claim("a"));
+    let backend = backend(&url);
+    let mut ours = claim("a");
+    let mut waiter = claim("a");
     waiter.may_queue = true;
     acquires(&backend, &mut ours).await;
     is_refused(&backend, &mut waiter).await;
@@ -64,7 +67,8 @@ pub(crate) async fn holders_and_waiters_continue_when_they_have_to_authenticate_
     let etcd = with_users().await;
     let address = etcd.servers[0].address().to_string();
     let open = || LockClient::new(backend(&format!("etcd://app:s3cret%2F%40@{address}")));
-    let (holder, waiter) = (open(), open());
+    let holder = open();
+    let waiter = open();
     let root = etcd.root().await;
     for fault in ["expired", "changed"] {
         let guard = holder.lock("a").acquire().await.unwrap();

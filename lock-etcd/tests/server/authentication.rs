@@ -25,12 +25,14 @@ pub(crate) async fn one_slow_authentication_serves_all_members_and_requests() {
         enable_auth(&etcd.plain).await.unwrap();
         let requests = &*Box::leak(Box::new(AtomicUsize::new(0)));
         let slow = Difference::Delays("Authenticate", SLOW, requests);
-        let [a, b, c] = [(); 3].map(|()| relay(etcd.servers[0].address(), slow));
-        let (a, b, c) = tokio::join!(a, b, c);
+        let slow_member = || relay(etcd.servers[0].address(), slow);
+        let (a, b, c) = tokio::join!(slow_member(), slow_member(), slow_member());
         let client = LockClient::new(backend(&format!("etcd://app:s3cret%2F%40@{a},{b},{c}")));
         let acquire_many = async |prefix: &str| {
             let locks = (0..10).map(|number| client.lock(format!("{prefix}{number}")).ttl(LONG).acquire());
-            soon(join_all(locks)).await.into_iter().for_each(|guard| drop(guard.unwrap()));
+            for guard in soon(join_all(locks)).await {
+                drop(guard.unwrap());
+            }
         };
         assert!(refusal(client.preflight().await.unwrap()).is_none());
         acquire_many("a").await;
@@ -119,12 +121,12 @@ pub(crate) async fn different_clusters_with_the_same_password_are_refused() {
     for _ in 0..200 {
         root.put("filler", "", None).await.unwrap();
     }
-    let [short, long] = [&short, &long].map(|etcd| etcd.servers[0].address());
+    let first = long.servers[0].address();
     // The first token comes from the longer log, and from a majority of the listed members.
-    let second = Relay::to(long).await.unwrap();
-    let late = Relay::to(short).await.unwrap();
+    let second = Relay::to(first).await.unwrap();
+    let late = Relay::to(short.servers[0].address()).await.unwrap();
     late.set(Direction::ToClient, Flow::Delay(Duration::from_millis(20)));
-    let url = format!("etcd://app:s3cret%2F%40@{long},{},{}", second.address(), late.address());
+    let url = format!("etcd://app:s3cret%2F%40@{first},{},{}", second.address(), late.address());
     let findings = backend(&url).preflight(USUAL_TTL).await;
     assert!(findings[0].found.contains("different clusters") && findings[0].error.is_some(), "{findings:?}");
 }

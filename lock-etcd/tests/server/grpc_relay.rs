@@ -60,37 +60,47 @@ fn io(socket: TcpStream) -> TokioIo<TcpStream> {
     TokioIo::new(socket)
 }
 
-async fn forward(
-    mut upstream: SendRequest<Incoming>,
-    request: Request<Incoming>,
-    mut difference: Difference,
-) -> hyper::Result<Response<BoxBody<Bytes, hyper::Error>>> {
-    let is_authentication = request.uri().path().ends_with("/Authenticate");
-    let advance =
-        |step: &AtomicUsize, from| step.compare_exchange(from, from + 1, Ordering::SeqCst, Ordering::SeqCst).is_ok();
+/// Returns when the request for `path` may be forwarded, which may be never, or the status to reject it with.
+async fn intercept(path: &str, difference: Difference) -> Result<(), Status> {
+    let is_authentication = path.ends_with("/Authenticate");
     match difference {
-        Difference::HangsAtAuthentication(hangs)
-            if hangs.fetch_or(is_authentication, Ordering::SeqCst) || is_authentication =>
-        {
-            pending().await
+        Difference::Rejects(part, code, message) if path.contains(part) => return Err(Status::new(code, message)),
+        Difference::Delays(part, delay, count) if path.contains(part) => {
+            count.fetch_add(1, Ordering::Relaxed);
+            tokio::time::sleep(delay).await;
         }
-        Difference::LosesAuthentication(step) if is_authentication && advance(step, 0) => pending().await,
-        Difference::LosesAuthentication(step) if advance(step, 1) => {
-            difference = Difference::Rejects("/", Code::Unavailable, "etcdserver: leader changed");
+        Difference::HangsAtAuthentication(hangs) => {
+            if is_authentication {
+                hangs.store(true, Ordering::SeqCst);
+            }
+            if hangs.load(Ordering::SeqCst) {
+                return pending().await;
+            }
+        }
+        Difference::LosesAuthentication(step) => {
+            let try_advance = |from| step.compare_exchange(from, from + 1, Ordering::SeqCst, Ordering::SeqCst).is_ok();
+            let is_first_authentication = is_authentication && try_advance(0);
+            if is_first_authentication {
+                return pending().await;
+            }
+            let is_next_request = try_advance(1);
+            if is_next_request {
+                return Err(Status::unavailable("etcdserver: leader changed"));
+            }
         }
         _ => {}
     }
-    if let Difference::Rejects(path, code, message) = difference
-        && request.uri().path().contains(path)
-    {
-        let response = Status::new(code, message).into_http::<Empty<Bytes>>();
+    Ok(())
+}
+
+async fn forward(
+    mut upstream: SendRequest<Incoming>,
+    request: Request<Incoming>,
+    difference: Difference,
+) -> hyper::Result<Response<BoxBody<Bytes, hyper::Error>>> {
+    if let Err(status) = intercept(request.uri().path(), difference).await {
+        let response = status.into_http::<Empty<Bytes>>();
         return Ok(response.map(|body| body.map_err(|never| match never {}).boxed()));
-    }
-    if let Difference::Delays(path, delay, count) = difference
-        && request.uri().path().contains(path)
-    {
-        count.fetch_add(1, Ordering::Relaxed);
-        tokio::time::sleep(delay).await;
     }
     let is_watch = request.uri().path().ends_with("/Watch");
     // In these tests, each message fits into one frame.

@@ -49,7 +49,8 @@ impl Etcdctl {
 /// For a name without a slash, etcdctl uses the same queue.
 pub(crate) async fn a_lock_is_mutually_exclusive_with_etcdctl_lock() {
     let etcd = Etcd::start().await;
-    let (backend, mut ours) = (etcd.backend(), claim("a b%"));
+    let backend = etcd.backend();
+    let mut ours = claim("a b%");
     let mut theirs = Etcdctl::lock(&etcd, "lock/a b%");
     theirs.assert_acquires().await;
     is_refused(&backend, &mut ours).await;
@@ -70,7 +71,8 @@ pub(crate) async fn a_lock_is_mutually_exclusive_with_etcdctl_lock() {
 
 pub(crate) async fn waiters_share_one_queue_with_etcdctl() {
     let etcd = Etcd::start().await;
-    let (backend, mut first) = (etcd.backend(), claim("a"));
+    let backend = etcd.backend();
+    let mut first = claim("a");
     acquires(&backend, &mut first).await;
     let mut second = Etcdctl::lock(&etcd, "lock/a");
     while etcd.keys("lock/a/").await.len() < 2 {}
@@ -80,8 +82,8 @@ pub(crate) async fn waiters_share_one_queue_with_etcdctl() {
     backend.release(&first).await.unwrap();
     second.assert_acquires().await;
     is_refused(&backend, &mut third).await;
-    let (client, lock) = (etcd.client(), "a");
-    let fourth = tokio::spawn(async move { client.lock(lock).acquire().await.unwrap().token() });
+    let client = etcd.client();
+    let fourth = tokio::spawn(async move { client.lock("a").acquire().await.unwrap().token() });
     second.terminate().await;
     let grant = acquires(&backend, &mut third).await;
     backend.release(&third).await.unwrap();
@@ -91,7 +93,8 @@ pub(crate) async fn waiters_share_one_queue_with_etcdctl() {
 /// Field case A27.
 pub(crate) async fn unrelated_keys_with_the_same_prefix_do_not_block_a_lock() {
     let etcd = Etcd::start().await;
-    let (backend, mut keys) = (etcd.backend(), etcd.plain.kv_client());
+    let backend = etcd.backend();
+    let mut keys = etcd.plain.kv_client();
     let lease = etcd.plain.lease_client().grant(600, None).await.unwrap().id();
     let with_lease = Some(PutOptions::new().with_lease(lease));
     let like_a_claim = format!("lock/a/{}", "0".repeat(32));
@@ -108,8 +111,11 @@ pub(crate) async fn unrelated_keys_with_the_same_prefix_do_not_block_a_lock() {
     let name = "a".parse().unwrap();
     assert!(backend.inspect(&name).await.unwrap().is_none());
     for may_queue in [false, true] {
-        let (mut holder, mut other, mut waiter) = (claim("a"), claim("a"), claim("a"));
-        (holder.may_queue, waiter.may_queue) = (may_queue, true);
+        let mut holder = claim("a");
+        let mut other = claim("a");
+        let mut waiter = claim("a");
+        holder.may_queue = may_queue;
+        waiter.may_queue = true;
         acquires(&backend, &mut holder).await;
         is_refused(&backend, &mut other).await;
         is_refused(&backend, &mut waiter).await;

@@ -22,8 +22,10 @@ pub(crate) async fn a_paused_member_costs_no_lock_and_delays_acquires_by_one_ele
 }
 
 async fn assert_tolerates<E: std::fmt::Debug>(fault: impl Fn(&Server) -> Result<(), E>) {
-    let (etcd, clock) = (Etcd::start_three().await, Clock::system());
-    let (holder, other) = (etcd.client(), etcd.client());
+    let etcd = Etcd::start_three().await;
+    let clock = Clock::system();
+    let holder = etcd.client();
+    let other = etcd.client();
     let ttl = ELECTION * 2;
     let guard = holder.lock("held").ttl(ttl).acquire().await.unwrap();
     for (number, server) in etcd.servers.iter().enumerate() {
@@ -46,7 +48,8 @@ async fn assert_tolerates<E: std::fmt::Debug>(fault: impl Fn(&Server) -> Result<
 /// Losing the cluster's data violates the assumption behind the guarantees.
 pub(crate) async fn after_a_loss_of_data_clients_refuse_tokens_that_they_have_seen() {
     let etcd = Etcd::start().await;
-    let (before, after) = (etcd.client(), etcd.client());
+    let before = etcd.client();
+    let after = etcd.client();
     for _ in 0..20 {
         before.lock("a").acquire().await.unwrap().release().await.unwrap();
     }
@@ -66,7 +69,8 @@ pub(crate) async fn after_a_loss_of_data_clients_refuse_tokens_that_they_have_se
 pub(crate) async fn a_resent_request_takes_effect_once() {
     let etcd = Etcd::start().await;
     let (address, set) = link(etcd.servers[0].address());
-    let (backend, direct) = (lock_etcd::EtcdBackend::new(config([address])), etcd.backend());
+    let backend = lock_etcd::EtcdBackend::new(config([address]));
+    let direct = etcd.backend();
     let slow_down = async || {
         // Fast responses lower the average latency. With a high one, the client would not resend the request.
         set(Network::Healthy);
@@ -77,7 +81,8 @@ pub(crate) async fn a_resent_request_takes_effect_once() {
     };
     for may_queue in [false, true] {
         let mut ours = claim("a");
-        (ours.may_queue, ours.ttl) = (may_queue, PATIENCE);
+        ours.may_queue = may_queue;
+        ours.ttl = PATIENCE;
         slow_down().await;
         let token = acquires(&backend, &mut ours).await.token;
         ours.ttl *= 2;
@@ -153,7 +158,8 @@ pub(crate) async fn a_slow_cluster_gets_fewer_concurrent_acquires() {
         // Each request of each claim creates a lease, so the leases count the requests.
         leases().await - before
     };
-    let (first, second) = (acquire_all().await, acquire_all().await);
+    let first = acquire_all().await;
+    let second = acquire_all().await;
     assert!(second < first / 4, "{first} requests at first, and {second} once the cluster was known to be slow");
     relay.heal();
     for claim in &mut claims.clone() {
@@ -187,7 +193,8 @@ pub(crate) async fn an_acquire_that_arrives_after_its_release_has_no_effect() {
 pub(crate) async fn an_acquire_that_arrives_after_it_reported_contention_has_no_effect() {
     let etcd = Etcd::start().await;
     let relay = Relay::to(etcd.servers[0].address()).await.unwrap();
-    let (backend, direct) = (lock_etcd::EtcdBackend::new(config([relay.address()])), etcd.backend());
+    let backend = lock_etcd::EtcdBackend::new(config([relay.address()]));
+    let direct = etcd.backend();
     let names = (0..50).map(|number| format!("a/{number}")).collect::<Vec<_>>();
     // This leaves an idle lease for each claim, so that its first request puts the key.
     let earlier_claims = names.iter().map(async |name| {
@@ -234,7 +241,8 @@ pub(crate) async fn a_lease_is_reused_by_the_next_claim_and_revoked_on_close() {
     let lease = lease_of("a").await;
     assert_eq!(lease_of("b").await, lease);
     // A second release does not affect the claim that has reused the lease.
-    let (mut first, mut second) = (claim("first"), claim("second"));
+    let mut first = claim("first");
+    let mut second = claim("second");
     acquires(&backend, &mut first).await;
     assert_eq!(backend.release(&first).await.unwrap(), Release::Released);
     acquires(&backend, &mut second).await;
@@ -257,7 +265,8 @@ pub(crate) async fn a_lease_whose_renewal_is_confirmed_too_late_is_replaced() {
     let etcd = Etcd::start().await;
     let relay = Relay::to(etcd.servers[0].address()).await.unwrap();
     let backend = lock_etcd::EtcdBackend::new(config([relay.address()]));
-    let (mut extended, mut retried) = (claim("extended"), claim("acquired again"));
+    let mut extended = claim("extended");
+    let mut retried = claim("acquired again");
     let lease = async |claim: &Claim| {
         let key = format!("lock/{}/{}", claim.name, claim.owner);
         etcd.plain.kv_client().get(key, None).await.unwrap().kvs()[0].lease()

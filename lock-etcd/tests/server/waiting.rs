@@ -15,7 +15,8 @@ use crate::support::{Etcd, LONG, claim, config};
 /// Field cases A5 and A35. The notification does not wait for the next extension, which is minutes away.
 pub(crate) async fn a_holder_is_notified_immediately_when_its_key_is_deleted() {
     let etcd = Etcd::start().await;
-    let (client, other) = (etcd.client(), etcd.client());
+    let client = etcd.client();
+    let other = etcd.client();
     for cause in ["deleted", "revoked", "force-released"] {
         let guard = client.lock("a").ttl(LONG).acquire().await.unwrap();
         // A lock that is held only briefly is not watched.
@@ -30,7 +31,9 @@ pub(crate) async fn a_holder_is_notified_immediately_when_its_key_is_deleted() {
                 let found = etcd.plain.kv_client().get(&*found[0], None).await.unwrap();
                 etcd.plain.lease_client().revoke(found.kvs()[0].lease()).await.unwrap();
             }
-            _ => _ = other.lock("a").force_release(None).await.unwrap(),
+            _ => {
+                other.lock("a").force_release(None).await.unwrap();
+            }
         }
         assert_eq!(soon(guard.lost()).await, LossReason::Gone, "{cause}");
         soon(other.lock("a").acquire()).await.unwrap().release().await.unwrap();
@@ -41,7 +44,8 @@ pub(crate) async fn a_holder_is_notified_immediately_when_its_key_is_deleted() {
 pub(crate) async fn a_waiter_acquires_after_a_compaction_a_reset_or_a_restart() {
     let etcd = Etcd::start().await;
     let relay = Relay::to(etcd.servers[0].address()).await.unwrap();
-    let (holder, waiter) = (etcd.client(), LockClient::new(EtcdBackend::new(config([relay.address()]))));
+    let holder = etcd.client();
+    let waiter = LockClient::new(EtcdBackend::new(config([relay.address()])));
     for fault in ["none", "compacted", "reset", "restarted"] {
         let guard = holder.lock("a").ttl(LONG).acquire().await.unwrap();
         let waiting = tokio::spawn({
@@ -90,10 +94,16 @@ async fn enqueue(backend: &EtcdBackend) -> Claim {
 
 /// Returns whether the lock was granted.
 async fn retry(backend: &EtcdBackend, claim: &mut Claim) -> bool {
-    (claim.token, claim.place) = match backend.try_acquire(claim).await.unwrap() {
-        Attempt::Granted(grant) => (Some(grant.token), grant.place),
-        Attempt::Contended(contention) => (None, contention.place),
-    };
+    match backend.try_acquire(claim).await.unwrap() {
+        Attempt::Granted(grant) => {
+            claim.token = Some(grant.token);
+            claim.place = grant.place;
+        }
+        Attempt::Contended(contention) => {
+            claim.token = None;
+            claim.place = contention.place;
+        }
+    }
     claim.token.is_some()
 }
 
