@@ -16,15 +16,16 @@ const SUBJECT: Subject<ZooKeeperBackend> = Subject {
 };
 
 fn main() -> ExitCode {
-    let mut suites = vec![SUBJECT.suite("one server", || start(false))];
+    let mut suites = vec![SUBJECT.suite("one server", || start(Options::default()))];
     if Extra::enabled() {
-        suites.push(SUBJECT.suite(&Extra::TOPOLOGIES.tag("three servers"), || start(true)));
+        let start_three = || start(Options { is_large: true, ..Options::default() });
+        suites.push(SUBJECT.suite(&Extra::TOPOLOGIES.tag("three servers"), start_three));
     }
     Suite::run_together(suites)
 }
 
-async fn start(is_large: bool) -> Result<Service, ServerError> {
-    let deployment = Deployment::start_with(Kind::ZooKeeper, Options { is_large, ..Options::default() }).await?;
+async fn start(options: Options<'_>) -> Result<Service, ServerError> {
+    let deployment = Deployment::start_with(Kind::ZooKeeper, options).await?;
     let address = deployment.addresses()[0];
     Ok(SUBJECT
         .service(&deployment, "")
@@ -51,6 +52,7 @@ async fn queue(address: SocketAddr, name: &LockName) -> Vec<String> {
         }
     };
     let mut znodes = request(address, list).await.unwrap_or_default();
+    // The last ten characters are the sequence number.
     znodes.sort_unstable_by_key(|znode| znode[znode.len() - 10..].to_owned());
     znodes.into_iter().map(|znode| format!("{path}/{znode}")).collect()
 }

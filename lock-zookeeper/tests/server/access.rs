@@ -10,7 +10,8 @@ use crate::support::{Ensemble, claim, from_url};
 pub(crate) async fn clients_with_the_same_credentials_share_locks() {
     let ensemble = Ensemble::start().await;
     let address = ensemble.servers[0].address();
-    let (ours, mut held) = (from_url(&format!("zookeeper://app:s3cret%2F%40@{address}/ours")), claim("a"));
+    let ours = from_url(&format!("zookeeper://app:s3cret%2F%40@{address}/ours"));
+    let mut held = claim("a");
     assert!(refusal(ours.preflight(USUAL_TTL).await).is_none());
     acquires(&ours, &mut held).await;
     let file = ensemble.servers[0].directory().join("password");

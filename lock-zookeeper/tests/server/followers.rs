@@ -52,6 +52,12 @@ impl Follower {
         Self { servers, links: links.into_inner().unwrap(), plain }
     }
 
+    fn set_links(&self, network: Network) {
+        for set_link in &self.links {
+            set_link(network);
+        }
+    }
+
     async fn holders(&self, round: usize) -> Vec<(LockClient, LockGuard)> {
         let address = self.servers[0].address();
         let holder = async |number| {
@@ -86,7 +92,7 @@ impl Follower {
         .await
     }
 
-    async fn assert_leases_expire_first(&self, set_fault: impl Fn(bool)) {
+    async fn assert_leases_expire_first(&self, start_fault: impl Fn(), end_fault: impl Fn()) {
         let clock = Clock::system();
         for round in 0..ROUNDS {
             let holders = self.holders(round).await;
@@ -95,7 +101,7 @@ impl Follower {
             let watching = join_all(holders.iter().map(async |(_, guard)| self.deletion_time(guard, &clock).await));
             let inject_fault = async {
                 join_all(holders.iter().map(|(_, guard)| guard.extend(TTL))).await;
-                set_fault(true);
+                start_fault();
                 join_all(holders.iter().map(|(_, guard)| soon(guard.lost()))).await;
             };
             let (deleted, ()) = tokio::join!(watching, inject_fault);
@@ -103,39 +109,35 @@ impl Follower {
                 let deadline = guard.lease().deadline();
                 assert!(deadline < deleted, "round {round}: {guard:?} ended {:?} late", deadline.since(deleted));
             }
-            set_fault(false);
+            end_fault();
         }
     }
 }
 
 pub(crate) async fn an_acquire_through_a_lagging_follower_sees_the_latest_release() {
     let follower = Follower::start().await;
-    let [ahead, behind] = [1, 0].map(|server| backend([follower.servers[server].address()]));
-    let (mut first, mut next) = (claim("a"), claim("a"));
+    let ahead = backend([follower.servers[1].address()]);
+    let behind = backend([follower.servers[0].address()]);
+    let mut first = claim("a");
+    let mut next = claim("a");
     next.may_queue = true;
     acquires(&ahead, &mut first).await;
     is_refused(&behind, &mut next).await;
-    follower.links.iter().for_each(|set_link| set_link(Network::Slow(Duration::from_millis(300))));
+    follower.set_links(Network::Slow(Duration::from_millis(300)));
     assert_eq!(ahead.release(&first).await.unwrap(), Release::Released);
     acquires(&behind, &mut next).await;
 }
 
 pub(crate) async fn a_lease_expires_in_time_when_its_follower_is_partitioned() {
     let follower = Follower::start().await;
-    let partition = |is_partitioned| {
-        follower
-            .links
-            .iter()
-            .for_each(|set_link| set_link(if is_partitioned { Network::Silent } else { Network::Healthy }));
-    };
-    follower.assert_leases_expire_first(partition).await;
+    let partition = || follower.set_links(Network::Silent);
+    let heal = || follower.set_links(Network::Healthy);
+    follower.assert_leases_expire_first(partition, heal).await;
 }
 
 pub(crate) async fn a_lease_expires_in_time_when_its_follower_pauses_after_a_response() {
     let follower = Follower::start().await;
-    let pause = |is_paused: bool| {
-        let server = &follower.servers[0];
-        if is_paused { server.stop().unwrap() } else { server.continue_().unwrap() }
-    };
-    follower.assert_leases_expire_first(pause).await;
+    let pause = || follower.servers[0].stop().unwrap();
+    let resume = || follower.servers[0].continue_().unwrap();
+    follower.assert_leases_expire_first(pause, resume).await;
 }

@@ -86,7 +86,8 @@ impl Neighbour {
 
 pub(crate) async fn kazoo_excludes_and_is_excluded_in_one_order() {
     let ensemble = Ensemble::start().await;
-    let (backend, client) = (ensemble.backend(), ensemble.client());
+    let backend = ensemble.backend();
+    let client = ensemble.client();
     let mut first = Neighbour::kazoo(&ensemble, "Lock");
     first.wait_until_holding().await;
     is_refused(&backend, &mut claim("a")).await;
@@ -171,23 +172,25 @@ pub(crate) async fn a_writer_keeps_waiting_when_curator_downgrades() {
     let ensemble = Ensemble::start().await;
     ensemble.plain.mkdir("/lock/a", &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.unwrap();
     let options = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
-    let [write, read] = ["WRIT", "READ"].map(|mode| format!("/lock/a/_c_x-__{mode}__0000000000"));
-    ensemble.plain.create(&write, b"", &options).await.unwrap();
+    let write = "/lock/a/_c_x-__WRIT__0000000000";
+    let read = "/lock/a/_c_x-__READ__0000000000";
+    ensemble.plain.create(write, b"", &options).await.unwrap();
     let lock = ensemble.client().lock("a");
     let mut writer = tokio::spawn(async move { lock.acquire().await });
     soon(async { while ensemble.znodes("a").await.len() < 2 {} }).await;
     sleep(Duration::from_millis(500)).await;
-    ensemble.plain.create(&read, b"", &options).await.unwrap();
-    ensemble.plain.delete(&write, None).await.unwrap();
+    ensemble.plain.create(read, b"", &options).await.unwrap();
+    ensemble.plain.delete(write, None).await.unwrap();
     assert!(timeout(Duration::from_secs(1), &mut writer).await.is_err());
-    ensemble.plain.delete(&read, None).await.unwrap();
+    ensemble.plain.delete(read, None).await.unwrap();
     soon(writer).await.unwrap().unwrap().finish().await.unwrap();
 }
 
 /// The client crate has Curator's recipe.
 pub(crate) async fn curators_mutex_excludes_and_is_excluded() {
     let ensemble = Ensemble::start().await;
-    let (backend, mut ours) = (ensemble.backend(), claim("a"));
+    let backend = ensemble.backend();
+    let mut ours = claim("a");
     acquires(&backend, &mut ours).await;
     let prefix = || LockPrefix::new_curator("/lock/a", "lock-").unwrap();
     let waiting = ensemble.plain.lock(prefix(), b"", Acls::anyone_all());
@@ -207,7 +210,8 @@ pub(crate) async fn curators_mutex_excludes_and_is_excluded() {
 /// Field case A27.
 pub(crate) async fn unrelated_znodes_do_not_affect_a_lock() {
     let ensemble = Ensemble::start().await;
-    let (backend, mut ours) = (ensemble.backend(), claim("a"));
+    let backend = ensemble.backend();
+    let mut ours = claim("a");
     let persistent = CreateMode::Persistent.with_acls(Acls::anyone_all());
     for znode in ["/lock", "/lock/a", "/lock/a/config", "/lock/a/config-lock-", "/lock/%data", "/lock/%data/x"] {
         ensemble.plain.create(znode, b"data", &persistent).await.unwrap();
@@ -223,7 +227,8 @@ pub(crate) async fn unrelated_znodes_do_not_affect_a_lock() {
 /// Field case A34: the server removes a lock's znode when it is empty. This test does so as fast as it can.
 pub(crate) async fn a_locks_znode_may_be_deleted_whenever_it_is_empty() {
     let ensemble = Ensemble::start().await;
-    let (first, second) = (ensemble.client(), ensemble.client());
+    let first = ensemble.client();
+    let second = ensemble.client();
     let deleting = async {
         loop {
             let _ = ensemble.plain.delete("/lock/a", None).await;

@@ -42,7 +42,8 @@ pub(crate) async fn a_lease_survives_a_short_disconnection_and_expires_in_time_i
 pub(crate) async fn a_lock_acquired_after_a_long_disconnection_is_kept() {
     let ensemble = Ensemble::start().await;
     let relay = Relay::to(ensemble.servers[0].address()).await.unwrap();
-    let (client, ttl) = (LockClient::new(backend([relay.address()])), LONG / 4);
+    let client = LockClient::new(backend([relay.address()]));
+    let ttl = LONG / 4;
     let acquire = async || client.lock("a").ttl(ttl).acquire().await;
     acquire().await.unwrap().release().await.unwrap();
 
@@ -65,7 +66,8 @@ pub(crate) async fn a_lock_acquired_after_a_long_disconnection_is_kept() {
 pub(crate) async fn a_lost_response_leaves_one_znode() {
     let ensemble = Ensemble::start().await;
     let (address, set) = link(ensemble.servers[0].address());
-    let (backend, mut ours) = (backend([address]), claim("a"));
+    let backend = backend([address]);
+    let mut ours = claim("a");
     acquires(&backend, &mut claim("opens the session")).await;
     for may_queue in [true, false] {
         ours = claim(ours.name.as_str());
@@ -84,14 +86,16 @@ pub(crate) async fn a_lost_response_leaves_one_znode() {
 /// Sequence numbers start over when the lock's znode is recreated.
 pub(crate) async fn after_a_lost_response_a_new_znode_is_not_mistaken_for_an_old_one_of_its_name() {
     let ensemble = Ensemble::start().await;
-    let (backend, mut before) = (ensemble.backend(), claim("a"));
+    let backend = ensemble.backend();
+    let mut before = claim("a");
     acquires(&backend, &mut before).await;
     let znode = ensemble.znodes("a").await.concat();
     for path in [&*format!("/lock/a/{znode}"), "/lock/a"] {
         ensemble.plain.delete(path, None).await.unwrap();
     }
     let mut lost = before.clone();
-    (lost.token, lost.place) = (None, None);
+    lost.token = None;
+    lost.place = None;
     acquires(&backend, &mut lost).await;
     assert_eq!(ensemble.znodes("a").await, [znode]);
 
@@ -105,9 +109,12 @@ pub(crate) async fn after_a_lost_response_a_new_znode_is_not_mistaken_for_an_old
 pub(crate) async fn the_next_waiter_acquires_the_lock_without_a_request() {
     let ensemble = Ensemble::start().await;
     let relay = Relay::to(ensemble.servers[0].address()).await.unwrap();
-    let (holder, waiter) = (ensemble.backend(), backend([relay.address()]));
+    let holder = ensemble.backend();
+    let waiter = backend([relay.address()]);
     let hands_off = async |has_two_ahead: bool| {
-        let [mut first, mut second, mut next] = [(); 3].map(|()| claim("a"));
+        let mut first = claim("a");
+        let mut second = claim("a");
+        let mut next = claim("a");
         next.may_queue = true;
         second.may_queue = true;
         acquires(&holder, &mut first).await;
@@ -118,7 +125,8 @@ pub(crate) async fn the_next_waiter_acquires_the_lock_without_a_request() {
         let release = async {
             if has_two_ahead {
                 sleep(LONG / 20).await;
-                holder.release(&std::mem::replace(&mut first, second)).await.unwrap();
+                holder.release(&first).await.unwrap();
+                first = second;
             }
             sleep(LONG / 5).await;
             relay.set(Direction::ToServer, Flow::Hold);
@@ -147,7 +155,8 @@ async fn enqueue(backend: &impl Backend, claim: &Claim) -> Option<Place> {
 pub(crate) async fn a_waiter_acquires_the_lock_after_its_watch_was_disrupted() {
     let ensemble = Ensemble::start().await;
     let relay = Relay::to(ensemble.servers[0].address()).await.unwrap();
-    let (holder, waiter) = (ensemble.client(), LockClient::new(backend([relay.address()])));
+    let holder = ensemble.client();
+    let waiter = LockClient::new(backend([relay.address()]));
     for fault in ["none", "reset", "restarted", "deleted"] {
         let guard = holder.lock("a").ttl(LONG).acquire().await.unwrap();
         let waiting = tokio::spawn({
@@ -183,7 +192,8 @@ pub(crate) async fn a_holder_survives_a_pause_of_any_one_server() {
 
 /// When the server crashes, some clients have surveyed it and are about to acquire their test lock.
 pub(crate) async fn a_server_that_crashes_does_not_delay_new_clients() {
-    let (ensemble, clock) = (Ensemble::start_three().await, Clock::system());
+    let ensemble = Ensemble::start_three().await;
+    let clock = Clock::system();
     let connect = async |start: u32| {
         sleep(start * Duration::from_millis(10)).await;
         let begin = clock.now();
@@ -202,8 +212,10 @@ pub(crate) async fn a_server_that_crashes_does_not_delay_new_clients() {
 }
 
 async fn assert_holder_survives<E: std::fmt::Debug>(fault: impl Fn(&Server) -> Result<(), E>) {
-    let (ensemble, clock) = (Ensemble::start_three().await, Clock::system());
-    let (holder, other) = (ensemble.client(), ensemble.client());
+    let ensemble = Ensemble::start_three().await;
+    let clock = Clock::system();
+    let holder = ensemble.client();
+    let other = ensemble.client();
     let guard = holder.lock("held").ttl(LONG).acquire().await.unwrap();
     for (number, server) in ensemble.servers.iter().enumerate() {
         fault(server).unwrap();

@@ -1,4 +1,5 @@
 //! The sessions with which a client checks a server. If it cannot close one, that lasts for its whole timeout.
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -26,28 +27,29 @@ impl Recorded {
         for _ in 0..2 {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             addresses.push(listener.local_addr().unwrap());
-            let (server, timeouts) = (ensemble.servers[0].address(), Arc::clone(&timeouts));
-            tokio::spawn(async move {
-                while let Ok((mut client, _)) = listener.accept().await {
-                    // The length, the protocol version and the last zxid precede the timeout.
-                    let mut head = [0; 16];
-                    let (Ok(_), Ok(millis)) = (client.read_exact(&mut head).await, client.read_u32().await) else {
-                        continue;
-                    };
-                    timeouts.lock().unwrap().push(Duration::from_millis(millis.into()));
-                    tokio::spawn(async move {
-                        let mut server = TcpStream::connect(server).await?;
-                        server.write_all(&[&head[..], &millis.to_be_bytes()].concat()).await?;
-                        copy_bidirectional(&mut client, &mut server).await
-                    });
-                }
-            });
+            tokio::spawn(record_and_forward(listener, ensemble.servers[0].address(), Arc::clone(&timeouts)));
         }
         Self { ensemble, backend: backend(addresses), timeouts }
     }
 
     fn longest(&self) -> Duration {
         *self.timeouts.lock().unwrap().iter().max().unwrap()
+    }
+}
+
+/// Forwards each connection to `server`, and records the session timeout in its connect request.
+async fn record_and_forward(listener: TcpListener, server: SocketAddr, timeouts: Arc<Mutex<Vec<Duration>>>) {
+    while let Ok((mut client, _)) = listener.accept().await {
+        // The length, the protocol version and the last zxid precede the timeout.
+        let mut head = [0; 16];
+        let Ok(_) = client.read_exact(&mut head).await else { continue };
+        let Ok(millis) = client.read_u32().await else { continue };
+        timeouts.lock().unwrap().push(Duration::from_millis(millis.into()));
+        tokio::spawn(async move {
+            let mut upstream = TcpStream::connect(server).await?;
+            upstream.write_all(&[&head[..], &millis.to_be_bytes()].concat()).await?;
+            copy_bidirectional(&mut client, &mut upstream).await
+        });
     }
 }
 
@@ -61,7 +63,7 @@ pub(crate) async fn no_probe_is_longer_than_a_minute_or_than_the_ttl_needs() {
     long.ttl = MINUTE * 60;
     assert_eq!(acquires(&recorded.backend, &mut long).await.ttl, long.ttl);
     let findings = recorded.backend.preflight(long.ttl).await;
-    assert!(findings.iter().any(|it| it.check == "ttl" && it.level == Level::Good), "{findings:?}");
+    assert!(findings.iter().any(|finding| finding.check == "ttl" && finding.level == Level::Good), "{findings:?}");
     assert_eq!(recorded.longest().as_secs(), 100 * 60);
 }
 

@@ -1,6 +1,7 @@
 //! The server creates a claim's znode, and rejects the listing that was sent with the create.
 use std::io;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -12,6 +13,12 @@ use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 
 use crate::support::{Ensemble, backend, claim};
 
+// The fields in the header of a request or a response.
+const REQUEST_ID: Range<usize> = 0..4;
+const OPCODE: Range<usize> = 4..8;
+const ERROR_CODE: Range<usize> = 12..16;
+
+const SUCCESS: [u8; 4] = 0_i32.to_be_bytes();
 const GET_CHILDREN: [u8; 4] = 8_i32.to_be_bytes();
 const THROTTLED: [u8; 4] = (-127_i32).to_be_bytes();
 
@@ -25,9 +32,10 @@ async fn forward(
     loop {
         let mut packet = vec![0; from.read_u32().await? as usize];
         from.read_exact(&mut packet).await?;
-        if !std::mem::take(&mut is_handshake) {
+        if !is_handshake {
             edit(&mut packet);
         }
+        is_handshake = false;
         to.write_all(&[&(packet.len() as u32).to_be_bytes(), &packet[..]].concat()).await?;
     }
 }
@@ -38,22 +46,26 @@ async fn throttle(server: SocketAddr, remaining: Arc<AtomicUsize>) -> SocketAddr
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         loop {
-            let (from_client, to_client) = listener.accept().await.unwrap().0.into_split();
+            let (client, _) = listener.accept().await.unwrap();
+            let (from_client, to_client) = client.into_split();
             let Ok((from_server, to_server)) = TcpStream::connect(server).await.map(TcpStream::into_split) else {
                 return;
             };
             let listing = Mutex::new(Vec::new());
             let requests = forward(from_client, to_server, |request| {
-                if request[4..8] == GET_CHILDREN {
-                    *listing.lock().unwrap() = request[..4].to_vec();
+                if request[OPCODE] == GET_CHILDREN {
+                    *listing.lock().unwrap() = request[REQUEST_ID].to_vec();
                 }
             });
             let responses = forward(from_server, to_client, |response| {
-                if response[..4] == *listing.lock().unwrap()
-                    && response[12..16] == [0; 4]
-                    && remaining.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |count| count.checked_sub(1)).is_ok()
-                {
-                    response.splice(12.., THROTTLED);
+                let is_listing = response[REQUEST_ID] == *listing.lock().unwrap();
+                if !is_listing || response[ERROR_CODE] != SUCCESS {
+                    return;
+                }
+                let decremented =
+                    remaining.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |count| count.checked_sub(1));
+                if decremented.is_ok() {
+                    response.splice(ERROR_CODE.start.., THROTTLED);
                 }
             });
             let _ = tokio::try_join!(requests, responses);
@@ -90,7 +102,8 @@ pub(crate) async fn a_denied_listing_reports_whether_it_left_a_znode() {
         claim.may_queue = true;
         let error = backend.try_acquire(&claim).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Denied);
-        assert_eq!(ensemble.plain.get_acl(&path).await.unwrap().1.num_children, left);
+        let (_, stat) = ensemble.plain.get_acl(&path).await.unwrap();
+        assert_eq!(stat.num_children, left);
         assert_eq!(error.had_no_effect(), left == 0);
     }
 }

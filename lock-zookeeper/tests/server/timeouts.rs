@@ -57,7 +57,10 @@ pub(crate) async fn the_lowest_limit_caps_the_ttl_and_preflight_warns() {
     }
     let mut capped = 0;
     for number in 0..20 {
-        capped += usize::from(acquires(&ensemble.backend(), &mut claim(&number.to_string())).await.ttl <= LOW_TTL);
+        let grant = acquires(&ensemble.backend(), &mut claim(&number.to_string())).await;
+        if grant.ttl <= LOW_TTL {
+            capped += 1;
+        }
     }
     // A client does not wait for a server that stalls on a busy machine.
     assert!(capped >= 18, "{capped} of 20");
@@ -103,7 +106,8 @@ pub(crate) async fn a_session_without_leases_accepts_a_lower_limit_immediately()
     let holder = ensemble.backend();
     acquires(&holder, &mut claim("a")).await;
     let backend = backend([relay.address()]);
-    let [mut waiting, mut released] = ["a", "b"].map(claim);
+    let mut waiting = claim("a");
+    let mut released = claim("b");
     waiting.may_queue = true;
     waiting.ttl = Duration::from_secs(600);
     released.ttl = waiting.ttl;
