@@ -58,9 +58,11 @@ pub(crate) async fn each_password_method_works_and_rejects_a_wrong_password() {
 }
 
 pub(crate) async fn each_sslmode_verifies_what_it_does_in_libpq() {
-    let (directory, other) = (certificates(), certificates());
+    let directory = certificates();
+    let other = certificates();
     let server = start_with_tls(&directory, "hostssl all all all scram-sha-256").await;
-    let [ca, other_ca] = [&directory, &other].map(|it| format!("sslrootcert={}", it.path().join("ca.pem").display()));
+    let ca = format!("sslrootcert={}", directory.path().join("ca.pem").display());
+    let other_ca = format!("sslrootcert={}", other.path().join("ca.pem").display());
     // The certificate names 127.0.0.1.
     let url = |host: &str, options: &str| {
         format!("postgres://app:word@{host}:{}/postgres?sslmode={options}", server.address().port())
@@ -129,7 +131,8 @@ pub(crate) async fn a_server_without_its_key_is_refused() {
     let url = format!("postgres://app:word@{}/postgres?channel_binding=require", server.address());
     assert_fails(&format!("{url}&sslmode=require"), ErrorKind::Denied, "does not match the key").await;
     // Optional TLS does not fall back to plain text either.
-    assert_fails(url.split_once('?').unwrap().0, ErrorKind::Denied, "does not match the key").await;
+    let (without_options, _) = url.split_once('?').unwrap();
+    assert_fails(without_options, ErrorKind::Denied, "does not match the key").await;
 }
 
 pub(crate) async fn a_missing_database_is_named() {

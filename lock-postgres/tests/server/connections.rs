@@ -66,7 +66,8 @@ pub(crate) async fn a_listener_leaves_the_last_connections_to_requests() {
     let server = start(&[]).await;
     sql(&server, "CREATE USER app PASSWORD 'word' CONNECTION LIMIT 1; CREATE SCHEMA fencelock AUTHORIZATION app").await;
     let backend = open(&format!("postgres://app:word@{}/postgres", server.address()));
-    let [mut holder, mut waiter] = ["a"; 2].map(claim);
+    let mut holder = claim("a");
+    let mut waiter = claim("a");
     waiter.may_queue = true;
     acquires(&backend, &mut holder).await;
     is_refused(&backend, &mut waiter).await;
@@ -111,13 +112,16 @@ pub(crate) async fn a_release_notifies_only_the_next_waiter() {
     try_lock(&url(server.address(), "")).await.unwrap();
 
     let backend = Arc::new(open(&url(server.address(), "")));
-    let [mut holder, mut first, mut second] = ["a"; 3].map(claim);
+    let mut holder = claim("a");
+    let mut first = claim("a");
+    let mut second = claim("a");
     acquires(&backend, &mut holder).await;
     let mut watches = JoinSet::new();
     for waiter in [&mut first, &mut second] {
         waiter.may_queue = true;
         is_refused(&backend, waiter).await;
-        let (backend, waiter) = (Arc::clone(&backend), waiter.clone());
+        let backend = Arc::clone(&backend);
+        let waiter = waiter.clone();
         watches.spawn(async move { backend.watch(&waiter, Watching::Turn).await });
     }
     until(&server, "SELECT count(*) = 2 FROM fencelock.lock_claims WHERE is_watched").await;
@@ -133,7 +137,8 @@ pub(crate) async fn a_release_notifies_only_the_next_waiter() {
 pub(crate) async fn without_notifications_a_waiter_polls_over_one_connection() {
     let server = start(&["--log-statement=all"]).await;
     let backend = PostgresBackend::new(config(&url(server.address(), "")).without_notifications());
-    let [mut holder, mut waiter] = ["a"; 2].map(claim);
+    let mut holder = claim("a");
+    let mut waiter = claim("a");
     acquires(&backend, &mut holder).await;
     is_refused(&backend, &mut waiter).await;
     let before = server.output().unwrap().len();
@@ -160,7 +165,8 @@ pub(crate) async fn waiters_poll_through_pgbouncer() {
     assert!(notifications.level == Level::Note && notifications.found.contains("pooler"), "{notifications:?}");
 
     let backend = open(&url);
-    let [mut holder, mut waiter] = ["a"; 2].map(claim);
+    let mut holder = claim("a");
+    let mut waiter = claim("a");
     waiter.may_queue = true;
     acquires(&backend, &mut holder).await;
     is_refused(&backend, &mut waiter).await;
@@ -218,7 +224,8 @@ pub(crate) async fn opposite_orders_in_concurrent_batches_do_not_deadlock() {
         let backend = Arc::new(open(&url(server.address(), "")));
         for number in 0..600 {
             let backend = Arc::clone(&backend);
-            let claim = claim(&if reverses { 199 - number % 200 } else { number % 200 }.to_string());
+            let name = if reverses { 199 - number % 200 } else { number % 200 };
+            let claim = claim(&name.to_string());
             tasks.spawn(async move { backend.try_acquire(&claim).await.unwrap() });
         }
     }
@@ -333,7 +340,9 @@ pub(crate) async fn a_slow_login_is_duplicated_once_at_most() {
         assert_eq!(inspected.unwrap_err().kind(), ErrorKind::Unavailable);
         (early, relay.counts().connections)
     };
-    assert_eq!(tokio::join!(count(String::new()), count(format!(",{}", down.address()))), ((1, 2), (1, 2)));
+    let (one_host, two_hosts) = tokio::join!(count(String::new()), count(format!(",{}", down.address())));
+    assert_eq!(one_host, (1, 2));
+    assert_eq!(two_hosts, (1, 2));
 }
 
 pub(crate) async fn a_login_that_is_stuck_is_overtaken() {
@@ -345,5 +354,6 @@ pub(crate) async fn a_login_that_is_stuck_is_overtaken() {
         soon(relay.until(|counts| counts.to_client.delivered > 0)).await;
         relay.forget();
     };
-    assert_eq!(tokio::join!(backend.inspect(&name), forget).0.unwrap(), None);
+    let (inspected, ()) = tokio::join!(backend.inspect(&name), forget);
+    assert_eq!(inspected.unwrap(), None);
 }

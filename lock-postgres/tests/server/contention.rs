@@ -25,7 +25,8 @@ pub(crate) async fn an_extension_waits_for_no_waiter() {
     let mut timeouts = Timeouts::default();
     timeouts.op_timeout = Duration::from_secs(3600);
     backend.set_timeouts(timeouts);
-    let [mut holder, waiter] = ["a"; 2].map(claim);
+    let mut holder = claim("a");
+    let waiter = claim("a");
     acquires(&backend, &mut holder).await;
     // 579 is the stripe of "a".
     let other_waiter = session(&server, "SELECT pg_advisory_lock(1819239275, 579)").await;
@@ -105,13 +106,17 @@ pub(crate) async fn only_what_a_crash_must_not_undo_waits_for_its_commit() {
     sql(&server, "UPDATE fencelock.lock_claims SET expires_at = now() + '50 s' WHERE name = 'unsure'").await;
     set(&server, "synchronous_standby_names", "missing").await;
 
-    let [granted, extending, releasing, burying, forcing] = [(); 5].map(|()| open(&url));
+    let granted = open(&url);
+    let extending = open(&url);
+    let releasing = open(&url);
+    let releasing_unsure = open(&url);
+    let forcing = open(&url);
     let mut durable = JoinSet::new();
     durable.spawn(async move { granted.try_acquire(&claim("new")).await.map(drop) });
     until_one_waits_for(&server, "SyncRep").await;
     durable.spawn(async move { extending.extend(&extended).await.map(drop) });
     durable.spawn(async move { releasing.release(&long).await.map(drop) });
-    durable.spawn(async move { burying.release(&unsure).await.map(drop) });
+    durable.spawn(async move { releasing_unsure.release(&unsure).await.map(drop) });
     durable.spawn(async move { forcing.force_release(&forced.name, None).await.map(drop) });
 
     let mut waiter = claim("short");
@@ -128,7 +133,8 @@ pub(crate) async fn only_what_a_crash_must_not_undo_waits_for_its_commit() {
 pub(crate) async fn an_acquire_cannot_overtake_an_extension() {
     let server = start(&[]).await;
     let backend = open(&url(server.address(), ""));
-    let [mut holder, next] = ["a"; 2].map(claim);
+    let mut holder = claim("a");
+    let next = claim("a");
     acquires(&backend, &mut holder).await;
     sql(&server, "UPDATE fencelock.lock_claims SET expires_at = now() WHERE name = 'a'").await;
     let extend = format!("BEGIN; SELECT fencelock.lock_extend('a', '{}', now() - interval '1 h', '2 h')", holder.owner);
@@ -159,13 +165,26 @@ pub(crate) async fn a_batch_of_extensions_holds_no_row_while_it_waits() {
     assert!(!server.output().unwrap().contains("deadlock detected"));
 }
 
-/// Runs 100 cycles on the lock `hot`, and returns how many heap pages and index entries each has read.
-async fn cost_of_a_cycle(server: &Server) -> [u64; 2] {
+/// The server's statistics for the table `lock_claims`.
+struct Counters {
+    deleted_rows: u64,
+    heap_pages: u64,
+    index_entries: u64,
+}
+
+async fn read_counters(server: &Server) -> Counters {
     let counters = "SELECT pg_stat_get_tuples_deleted(oid), pg_stat_get_blocks_fetched(oid), \
                     pg_stat_get_tuples_returned('fencelock.lock_claims_pkey'::regclass) \
                     FROM pg_class WHERE relname = 'lock_claims'";
-    let read = async || Vec::from_iter(sql(server, counters).await.split('|').map(|it| it.parse::<u64>().unwrap()));
-    let before = read().await;
+    let output = sql(server, counters).await;
+    let numbers = Vec::from_iter(output.split('|').map(|number| number.parse().unwrap()));
+    let [deleted_rows, heap_pages, index_entries] = numbers[..] else { panic!("{output}") };
+    Counters { deleted_rows, heap_pages, index_entries }
+}
+
+/// Runs 100 cycles on the lock `hot`, and returns the average of one cycle.
+async fn cost_of_a_cycle(server: &Server) -> Counters {
+    let before = read_counters(server).await;
     let backend = open(&url(server.address(), ""));
     for _ in 0..100 {
         let mut claim = claim("hot");
@@ -174,9 +193,13 @@ async fn cost_of_a_cycle(server: &Server) -> [u64; 2] {
     }
     // A process reports its counters when it exits.
     backend.close().await;
-    soon(async { while read().await[0] < before[0] + 100 {} }).await;
-    let after = read().await;
-    [1, 2].map(|index| (after[index] - before[index]) / 100)
+    soon(async { while read_counters(server).await.deleted_rows < before.deleted_rows + 100 {} }).await;
+    let after = read_counters(server).await;
+    Counters {
+        deleted_rows: (after.deleted_rows - before.deleted_rows) / 100,
+        heap_pages: (after.heap_pages - before.heap_pages) / 100,
+        index_entries: (after.index_entries - before.index_entries) / 100,
+    }
 }
 
 pub(crate) async fn an_old_snapshot_is_reported_and_costs_no_page_per_dead_row() {
@@ -191,7 +214,7 @@ pub(crate) async fn an_old_snapshot_is_reported_and_costs_no_page_per_dead_row()
     END LOOP; END $$";
     sql(&server, earlier_cycles).await;
     until(&server, "SELECT pg_stat_get_tuples_deleted('fencelock.lock_claims'::regclass) > 5000").await;
-    let [pages, _] = cost_of_a_cycle(&server).await;
+    let pages = cost_of_a_cycle(&server).await.heap_pages;
     assert!(pages < 1500, "{pages}");
     assert_finds(&url, "snapshot", Level::Note, "transactions old").await;
 
@@ -200,6 +223,6 @@ pub(crate) async fn an_old_snapshot_is_reported_and_costs_no_page_per_dead_row()
     for _ in 0..3 {
         cost_of_a_cycle(&server).await;
     }
-    let [_, entries] = cost_of_a_cycle(&server).await;
+    let entries = cost_of_a_cycle(&server).await.index_entries;
     assert!(entries < 1500, "{entries}");
 }

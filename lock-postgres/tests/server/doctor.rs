@@ -8,7 +8,8 @@ pub(crate) async fn settings_that_weaken_locks_are_reported() {
     let server = start(&[]).await;
     let plain = url(server.address(), "");
     let findings = open(&plain).preflight(USUAL_TTL).await;
-    let checks = Vec::from_iter(findings.iter().filter(|it| it.level == Level::Good).map(|it| it.check));
+    let checks =
+        Vec::from_iter(findings.iter().filter(|finding| finding.level == Level::Good).map(|finding| finding.check));
     assert_eq!(checks, ["version", "durability", "standbys", "rights", "schema", "notifications"], "{findings:#?}");
 
     let asynchronous = url(server.address(), "?options=-c%20synchronous_commit%3Doff");
@@ -46,13 +47,17 @@ pub(crate) async fn standbys_and_a_second_primary_are_reported() {
 
 pub(crate) async fn lock_tables_in_another_schema_are_reported() {
     let server = start(&[]).await;
-    let [plain, prisma, both] =
-        ["", "?schema=public", "?schema=public&lock_schema=fencelock"].map(|options| url(server.address(), options));
+    let plain = url(server.address(), "");
+    let prisma = url(server.address(), "?schema=public");
+    let both = url(server.address(), "?schema=public&lock_schema=fencelock");
     acquires(&open(&prisma), &mut claim("a")).await;
     acquires(&open(&plain), &mut claim("a")).await;
     // These are the checks that a connecting client logs.
     let findings = open(&plain).quick_preflight(USUAL_TTL).await;
-    assert!(findings.iter().any(|it| it.level == Level::Warning && it.found.ends_with("in public")), "{findings:#?}");
+    assert!(
+        findings.iter().any(|finding| finding.level == Level::Warning && finding.found.ends_with("in public")),
+        "{findings:#?}"
+    );
     assert_finds(&prisma, "schemas", Level::Warning, "also exist in fencelock").await;
 
     assert_finds(&both, "schemas", Level::Note, "uses \"fencelock\"").await;

@@ -30,7 +30,8 @@ pub(crate) async fn a_crash_keeps_locks_and_tokens_despite_asynchronous_commit()
 pub(crate) async fn a_release_that_a_crash_undoes_blocks_the_lock_until_its_expiry_at_most() {
     let server = start(&["--wal-writer-delay=10s"]).await;
     let url = url(server.address(), "");
-    let (backend, mut released) = (open(&url), claim("a"));
+    let backend = open(&url);
+    let mut released = claim("a");
     released.ttl = Duration::from_secs(2);
     let before = acquires(&backend, &mut released).await.token;
     backend.release(&released).await.unwrap();

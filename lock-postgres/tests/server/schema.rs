@@ -26,7 +26,8 @@ pub(crate) async fn a_role_without_ddl_permission_works_after_the_printed_sql() 
     let server = start(&[]).await;
     sql(&server, r#"CREATE USER "App" PASSWORD 'word'; CREATE USER other PASSWORD 'word'"#).await;
     sql(&server, "ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON ROUTINES FROM PUBLIC").await;
-    let [app, other] = ["App", "other"].map(|user| format!("postgres://{user}:word@{}/postgres", server.address()));
+    let app = format!("postgres://App:word@{}/postgres", server.address());
+    let other = format!("postgres://other:word@{}/postgres", server.address());
     let assert_denied = async |url: &str| {
         let error = try_lock(url).await.unwrap_err();
         assert!(error.kind() == ErrorKind::Denied && error.to_string().contains("`lockctl schema`"), "{error}");
@@ -49,10 +50,12 @@ pub(crate) async fn a_schema_gains_the_second_procedure_and_works_without_it() {
     let server = start(&[]).await;
     sql(&server, "CREATE USER app PASSWORD 'word'; ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON ROUTINES FROM PUBLIC")
         .await;
-    let [owner, app] = ["postgres", "app:word"].map(|user| format!("postgres://{user}@{}/postgres", server.address()));
+    let owner = url(server.address(), "");
+    let app = format!("postgres://app:word@{}/postgres", server.address());
     let (released, addition) = split_schema(&app, "-- Second procedure");
     sql(&server, &format!("{released} GRANT CREATE ON SCHEMA fencelock TO app")).await;
-    let (old, mut held) = (open(&app), claim("a"));
+    let old = open(&app);
+    let mut held = claim("a");
     let token = acquires(&old, &mut held).await.token;
     for url in [&app, &format!("{owner}?create_schema=false")] {
         assert_finds(url, "schema", Level::Note, "lacks the procedure").await;
@@ -69,7 +72,7 @@ pub(crate) async fn a_schema_gains_the_second_procedure_and_works_without_it() {
 
     sql(&server, &addition).await;
     let findings = open(&app).preflight(USUAL_TTL).await;
-    assert!(findings.iter().all(|it| it.check != "schema" && it.level == Level::Good), "{findings:#?}");
+    assert!(findings.iter().all(|finding| finding.check != "schema" && finding.level == Level::Good), "{findings:#?}");
 }
 
 pub(crate) async fn a_client_outlives_its_schema() {

@@ -8,20 +8,29 @@ use crate::support::{
     PROCESSES, assert_finds, claim, client, is_held, open, set, sql, start, start_standby, try_lock, until, url,
 };
 
-/// Returns a primary, its synchronous standby, and a URL for both.
-async fn start_pair() -> (Server, (Server, Relay), String) {
+/// A primary and its synchronous standby.
+struct Pair {
+    primary: Server,
+    standby: Server,
+    _replication: Relay,
+    /// A URL that lists both servers.
+    both: String,
+}
+
+async fn start_pair() -> Pair {
     let primary = start(&[]).await;
     try_lock(&url(primary.address(), "")).await.unwrap();
-    let standby = start_standby(&primary).await;
+    let (standby, _replication) = start_standby(&primary).await;
     set(&primary, "synchronous_standby_names", "standby").await;
     until(&primary, "SELECT sync_state = 'sync' FROM pg_stat_replication").await;
-    let both = format!("postgres://postgres@{},{}/postgres", primary.address(), standby.0.address());
-    (primary, standby, both)
+    let both = format!("postgres://postgres@{},{}/postgres", primary.address(), standby.address());
+    Pair { primary, standby, _replication, both }
 }
 
 pub(crate) async fn a_promoted_standby_is_preferred_to_the_old_primary() {
-    let (old, (new, _replication), both) = start_pair().await;
-    let (backend, mut held) = (open(&both), claim("a"));
+    let Pair { primary: old, standby: new, _replication, both } = start_pair().await;
+    let backend = open(&both);
+    let mut held = claim("a");
     acquires(&backend, &mut held).await;
 
     sql(&new, "SELECT pg_promote()").await;
@@ -37,7 +46,7 @@ pub(crate) async fn a_promoted_standby_is_preferred_to_the_old_primary() {
 }
 
 pub(crate) async fn the_listener_follows_the_requests_to_a_promoted_standby() {
-    let (old, (new, _replication), both) = start_pair().await;
+    let Pair { primary: old, standby: new, _replication, both } = start_pair().await;
     let guard = client(&both).lock("a").ttl(Duration::from_secs(600)).acquire().await.unwrap();
     let is_listening = format!("SELECT ({PROCESSES} AND query LIKE '%; LISTEN fencelock') = 1");
     until(&old, &is_listening).await;
@@ -97,7 +106,8 @@ pub(crate) async fn reads_reach_the_primary_through_pgpool() {
     assert_eq!(sql(&pooler, "SELECT current_setting('transaction_read_only')").await, "on");
 
     let url = url(pooler.address(), "");
-    let (backend, name) = (open(&url), claim("a").name);
+    let backend = open(&url);
+    let name = claim("a").name;
     acquires(&backend, &mut claim("a")).await;
     backend.raise_watermark(&name, 7).await.unwrap();
     assert_eq!(backend.raise_watermark(&name, 0).await.unwrap(), 7);
