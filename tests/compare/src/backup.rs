@@ -5,8 +5,8 @@ use std::{fs, io};
 use tempfile::TempDir;
 use tokio::process::Command;
 
+use crate::error::Played;
 use crate::servers::Servers;
-use crate::trouble::Played;
 
 #[derive(Debug)]
 pub(crate) struct Backup(TempDir);

@@ -20,7 +20,7 @@
 //! A scenario is a file in `src/scenarios` that lists its steps in order. Scenarios are independent of the backend: if
 //! a deployment does not support a fault, the scenario is [not applicable](Trouble::NotApplicable) to it. A deployment
 //! is a file in `src/deployments` that starts and stops the servers and injects faults into them. Add the new file to
-//! the list in that directory's `mod.rs`. A scenario also needs a column in `src/grid.rs`, and a deployment a name in
+//! the list in that directory's `mod.rs`. A scenario also needs a column in `src/grades.rs`, and a deployment a name in
 //! `src/deployments/labels.rs`. `explore` then covers a new deployment too, with the faults that its [`Servers`]
 //! support. If the backend's assumption has a new clause, add that to `src/explore/hazard.rs`.
 //!
@@ -31,57 +31,53 @@
 #![allow(clippy::missing_errors_doc, reason = "Trouble documents how a scenario step can fail")]
 
 mod args;
-mod availability;
 mod backup;
 mod baselines;
-#[cfg(test)]
-mod declared;
+mod checks;
+mod child;
+mod cli;
 mod deployments;
-mod effects;
+mod error;
 mod explore;
-mod grid;
+mod grades;
 mod markdown;
 mod network;
-mod notice;
 mod outcome;
 mod page;
-mod part;
-mod picture;
 mod profile;
-mod program;
 mod report;
-mod resource;
+#[cfg(test)]
+mod requirement_tests;
 mod rule;
 mod scenarios;
 mod servers;
-mod stage;
-mod summary;
+mod summary_rows;
+mod testbed;
 mod throughput;
+mod timeline;
 mod trial;
 mod trial_log;
 mod tripwire;
-mod trouble;
 mod verdict;
 mod versions;
-mod worker;
-mod workload;
+mod worker_handle;
 
 use std::time::Duration;
 
 pub use baselines::schemes;
+pub use child::{Order, plays_a_part};
+pub use cli::main;
 pub use deployments::{DEPLOYMENTS, Deployment};
+pub use error::{Played, Trouble};
 pub use network::Network;
-pub use part::{Order, plays_a_part};
-pub use program::main;
 pub use rule::{Finding, Rule};
 pub use scenarios::{SCENARIOS, Scenario};
 pub use servers::Servers;
-pub use stage::Stage;
+pub use testbed::Stage;
 pub use trial::{Trial, client};
 pub use trial_log::{Deed, Effect, Fault, Fence, Line, Setting};
-pub use trouble::{Played, Trouble};
 pub use verdict::Verdict;
-pub use worker::{Pending, Worker};
+pub use worker_handle::{Pending, Worker};
 
 /// How long a lock outlives a holder of which nothing is heard: the shortest time that all services can do.
 const TTL: Duration = Duration::from_secs(2);

@@ -1,11 +1,11 @@
 //! A report as text, which is also Markdown.
 use std::fmt;
 
-use crate::grid::{FAULT_GROUPS, Grade};
+use crate::grades::{FAULT_GROUPS, Grade};
 use crate::outcome::{NOTATION, Outcome};
 use crate::report::{Cell, Report};
 use crate::scenarios::title;
-use crate::summary::{COST_HEADINGS, STAR, STAR_MEANING};
+use crate::summary_rows::{COST_HEADINGS, STAR, STAR_MEANING};
 
 /// With more scenarios, the matrix has marks instead of words and times.
 const MAX_COLUMNS_OF_WORDS: usize = 4;

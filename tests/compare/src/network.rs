@@ -6,10 +6,10 @@ use std::time::Duration;
 use lock_lab::{Direction, Flow, Relay};
 use tokio::time::timeout;
 
+use crate::error::{Played, Trouble};
 use crate::servers::called;
 use crate::trial_log::{Fault, TrialLog};
 use crate::tripwire::Tripwire;
-use crate::trouble::{Played, Trouble};
 
 /// Longer than a client of a record store takes to read a lock and send its write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);

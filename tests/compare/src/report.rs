@@ -2,10 +2,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::error::Played;
 use crate::explore::Exploration;
 use crate::profile::Profile;
 use crate::trial_log::{Line, abridged};
-use crate::trouble::Played;
 use crate::{Rule, Trouble, Verdict};
 
 /// What a run has shown.

@@ -7,7 +7,7 @@ use lock_core::async_trait;
 use lock_lab::{Data, Probe, Server};
 
 use crate::TTL;
-use crate::trouble::{Played, Trouble};
+use crate::error::{Played, Trouble};
 
 /// The servers of a deployment and the faults that they support. Servers are indexed from 0.
 #[async_trait]

@@ -4,7 +4,7 @@ use std::time::Duration;
 use lock_core::{Clock, Lock, Result};
 use tokio::task::JoinSet;
 
-use crate::trouble::Played;
+use crate::error::Played;
 use crate::{Deployment, TTL, client};
 
 /// The number of concurrent tasks. Each has its own lock.

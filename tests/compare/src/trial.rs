@@ -5,11 +5,11 @@ use lock_core::{Error, ErrorKind, LockClient, Result};
 use tokio::time::timeout;
 
 use crate::deployments::TAKEOVER_DELAY;
+use crate::error::{Played, Trouble};
 use crate::profile::Profile;
 use crate::servers::Servers;
-use crate::stage::Stage;
+use crate::testbed::Stage;
 use crate::trial_log::{Line, Setting};
-use crate::trouble::{Played, Trouble};
 use crate::{DEFAULT_TTL, Deployment, Scenario, TTL, Verdict, schemes};
 
 /// Longer than any scenario takes, unless it is stuck.

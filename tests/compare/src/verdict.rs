@@ -3,9 +3,9 @@ use std::time::Duration;
 
 use lock_conformance::{History, Limits, Oracle};
 
+use crate::checks::{availability, fencing, loss_notification};
 use crate::rule::{Finding, Rule};
 use crate::trial_log::{Line, history};
-use crate::{availability, effects, notice};
 
 /// The result of checking a trial's event log against every [`Rule`]. It does not depend on the scenario.
 #[derive(Clone, Debug, Default)]
@@ -52,8 +52,8 @@ impl Verdict {
             })
             .collect();
         let holds = history.holds_by_lock();
-        findings.extend(effects::findings(lines, &holds));
-        let (late, notice_ms) = notice::of(&history, &holds);
+        findings.extend(fencing::findings(lines, &holds));
+        let (late, notice_ms) = loss_notification::of(&history, &holds);
         findings.extend(late);
         Self { findings, outage: availability::outage(&history, &holds), notice_ms }
     }

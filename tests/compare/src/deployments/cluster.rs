@@ -9,8 +9,8 @@ use tokio::time::{sleep, timeout};
 
 use super::redis::{primary_probe, replication_commands, save};
 use super::{Deployment, Starting};
+use crate::error::{Played, Trouble};
 use crate::servers::Servers;
-use crate::trouble::{Played, Trouble};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "cluster",

@@ -6,8 +6,8 @@ use lock_core::async_trait;
 use lock_lab::{ETCD, PeerNetwork, Probe, Server};
 
 use super::{Deployment, redlock};
+use crate::error::{Played, Trouble};
 use crate::servers::Servers;
-use crate::trouble::{Played, Trouble};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "etcd",

@@ -5,8 +5,8 @@ use lock_lab::Server;
 use tempfile::TempDir;
 
 use super::Deployment;
+use crate::error::{Played, Trouble};
 use crate::servers::Servers;
-use crate::trouble::{Played, Trouble};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "file",

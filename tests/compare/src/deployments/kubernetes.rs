@@ -7,8 +7,8 @@ use lock_lab::{ControlPlane, Data, KUBE_APISERVER, Server};
 use lock_matrix::DateShift;
 
 use super::{Deployment, etcd};
+use crate::error::{Played, Trouble};
 use crate::servers::{Servers, wait_for_leader};
-use crate::trouble::{Played, Trouble};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "kubernetes",

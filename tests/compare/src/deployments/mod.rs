@@ -5,9 +5,9 @@ use futures_util::future::BoxFuture;
 use lock_lab::{Program, REDIS_DURABLE};
 
 use crate::DEFAULT_TTL;
+use crate::error::Played;
 use crate::profile::Profile;
 use crate::servers::Servers;
-use crate::trouble::Played;
 
 mod cluster;
 mod etcd;

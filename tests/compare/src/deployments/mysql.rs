@@ -7,8 +7,8 @@ use lock_lab::{MARIADB, Probe, Relay, Server, WallClocks, mysql, mysql_query};
 use tokio::time::sleep;
 
 use super::Deployment;
+use crate::error::Played;
 use crate::servers::Servers;
-use crate::trouble::Played;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "mysql",

@@ -8,8 +8,8 @@ use tokio::process::Command;
 use tokio::time::sleep;
 
 use super::Deployment;
+use crate::error::Played;
 use crate::servers::Servers;
-use crate::trouble::Played;
 
 pub(super) const ASYNCHRONOUS: Deployment = Deployment {
     name: "postgres",

@@ -7,8 +7,8 @@ use redis::AsyncConnectionConfig;
 use tokio::time::sleep;
 
 use super::Deployment;
+use crate::error::Played;
 use crate::servers::Servers;
-use crate::trouble::Played;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "redis",

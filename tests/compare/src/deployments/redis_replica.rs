@@ -5,8 +5,8 @@ use lock_core::async_trait;
 use lock_lab::{Probe, REDIS, Relay, Server, WallClocks, redis};
 
 use super::{Deployment, Starting, after_lock_delay};
+use crate::error::Played;
 use crate::servers::Servers;
-use crate::trouble::Played;
 use crate::{DEFAULT_TTL, TTL};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {

@@ -6,8 +6,8 @@ use lock_lab::{REDIS, REDIS_DURABLE, Server, WallClocks, redis};
 
 use super::{Deployment, Starting};
 use crate::baselines::DEFAULT_REDLOCK;
+use crate::error::Played;
 use crate::servers::Servers;
-use crate::trouble::Played;
 use crate::{DEFAULT_LONGEST_LEASE, LONGEST_LEASE};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {

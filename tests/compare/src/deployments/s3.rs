@@ -6,8 +6,8 @@ use lock_lab::{MINIO, Server, minio, minio_url};
 use lock_matrix::DateShift;
 
 use super::Deployment;
+use crate::error::{Played, Trouble};
 use crate::servers::Servers;
-use crate::trouble::{Played, Trouble};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "s3",

@@ -9,8 +9,8 @@ use tokio::time::timeout;
 use super::redis::{primary_probe, replication_commands, save};
 use super::{Deployment, Starting, after_lock_delay};
 use crate::DEFAULT_TTL;
+use crate::error::Played;
 use crate::servers::Servers;
-use crate::trouble::Played;
 
 pub(super) const UNCONFIRMED: Deployment = Deployment {
     name: "sentinel",

@@ -5,8 +5,8 @@ use lock_core::async_trait;
 use lock_lab::{PeerNetwork, Probe, Server, WallClocks, ZOOKEEPER};
 
 use super::{Deployment, Starting, redlock};
+use crate::error::{Played, Trouble};
 use crate::servers::Servers;
-use crate::trouble::{Played, Trouble};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "zookeeper",

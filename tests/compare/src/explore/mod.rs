@@ -1,18 +1,18 @@
 //! Searches for violations with random schedules of overlapping faults.
 //!
-//! An exploration is a series of [rounds](round). Each starts new servers and [workers], and injects the
-//! faults of a [schedule]. The [judge] then checks the log, and looks for a [hazard] that the backend's declared
+//! An exploration is a series of [rounds](round). Each starts new servers and [workers](worker_faults), and injects the
+//! faults of a [schedule]. The [judge](violations) then checks the log, and looks for a [hazard] that the backend's declared
 //! assumptions rule out. A violation without one is a bug. Every third round avoids those hazards, so that they cannot
 //! hide a bug. Finally, each kind of violation is [reduced](reduce) to the faults that it needs.
 mod hazard;
 mod incident;
-mod judge;
 mod reduce;
 mod results;
 mod round;
 mod schedule;
-mod service;
-mod workers;
+mod server_faults;
+mod violations;
+mod worker_faults;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -22,18 +22,18 @@ use std::path::Path;
 use std::time::Duration;
 
 pub(crate) use hazard::Hazard;
-pub(crate) use judge::Kind;
 pub(crate) use results::Exploration;
 pub(crate) use round::Subject;
 use tokio::time::timeout;
+pub(crate) use violations::Kind;
 
 use self::incident::Incident;
-use self::judge::Violation;
 use self::results::{Discovery, Reduction};
 use self::round::{Purpose, Round};
 use self::schedule::{Fault, Step};
+use self::violations::Violation;
+use crate::error::Played;
 use crate::trial_log;
-use crate::trouble::Played;
 
 /// An exploration ends after this many rounds have failed to complete.
 const MAX_ERRORS: usize = 3;
@@ -63,7 +63,7 @@ pub(crate) async fn explore(
                     let error = format!("workers {:?} got no grant for {limit:?} after the last fault", round.stuck);
                     results.errors.push(format!("in round {number}: {error}"));
                 }
-                for violation in judge::violations(&round) {
+                for violation in violations::violations(&round) {
                     let lead = leads.entry((violation.kind, violation.cause));
                     let rounds = &mut lead.or_insert_with(|| Lead::new(&round, &violation)).discovery.rounds;
                     if !rounds.contains(&number) {
@@ -134,7 +134,7 @@ impl Lead {
         let mut reproduces = async |steps: &[Step]| {
             let round = Round::run(subject, &schedule::without_idle_start(steps), Purpose::Replay).await?;
             let is_same = |found: &Violation| (found.kind, found.cause) == (discovery.kind, discovery.cause);
-            let violations = judge::violations(&round);
+            let violations = violations::violations(&round);
             let bug = violations.iter().find(|found| found.cause.is_none() && !is_same(found));
             bugs.extend(bug.map(|bug| Self::new(&round, bug)));
             let Some(violation) = violations.into_iter().find(is_same) else { return Ok(false) };

@@ -1,5 +1,5 @@
 //! Reduces a schedule to the faults that a violation needs.
-use crate::trouble::Played;
+use crate::error::Played;
 
 /// How many faults are tried alone, before the others are removed one by one.
 const SUSPECTS: usize = 3;

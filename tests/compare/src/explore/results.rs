@@ -4,8 +4,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::hazard::Hazard;
-use super::judge::{Kind, healthy_losses};
 use super::round::{Round, Subject};
+use super::violations::{Kind, healthy_losses};
 use crate::profile::Profile;
 use crate::trial_log::{Line, history};
 

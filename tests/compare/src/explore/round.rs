@@ -8,11 +8,11 @@ use tokio::time::{sleep, timeout};
 use super::hazard::{self, Assumptions, Hazard, Occurrence, Topology};
 use super::incident::{Incident, Injected};
 use super::schedule::{Fault, Step, WORKERS};
-use super::service::Service;
-use super::workers::Workers;
+use super::server_faults::Service;
+use super::worker_faults::Workers;
+use crate::error::{Played, Trouble};
 use crate::profile::Profile;
 use crate::trial_log::{Line, TrialLog, history};
-use crate::trouble::{Played, Trouble};
 use crate::{DEFAULT_TTL, Deployment, client};
 
 /// Longer than any servers take to start, including a first lock delay.

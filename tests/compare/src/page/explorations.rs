@@ -2,8 +2,8 @@
 use maud::{Markup, html};
 
 use crate::explore::Exploration;
-use crate::picture;
 use crate::report::Report;
+use crate::timeline;
 
 impl Report {
     pub(super) fn explored(&self) -> Markup {
@@ -37,7 +37,7 @@ fn section(exploration: &Exploration) -> Markup {
                     figure.discovery #(exploration.timeline_name(discovery)) {
                         p { (discovery.reduction) ":" }
                         ul { @for fault in &discovery.faults { li { (fault) } } }
-                        (picture::draw(&format!("Timeline for {}", discovery.title()), &discovery.timeline))
+                        (timeline::draw(&format!("Timeline for {}", discovery.title()), &discovery.timeline))
                     }
                 }
             }

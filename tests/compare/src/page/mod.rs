@@ -1,17 +1,17 @@
 //! A report as one self-contained page for a browser.
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use crate::picture;
 use crate::report::{Cell, Report};
 use crate::scenarios::title;
+use crate::timeline;
 
-mod debate;
 mod explorations;
 mod matrix;
-mod overview;
-mod stories;
-mod summary;
-mod times;
+mod redlock_debate;
+mod scenario_sections;
+mod summary_html;
+mod summary_svg;
+mod wait_plots;
 
 /// Nothing may be loaded, whatever a name or a message contains.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
@@ -23,7 +23,7 @@ impl Report {
             return self.overview();
         }
         let cell = self.cells.iter().find(|cell| cell.name() == name && !cell.example.is_empty())?;
-        Some(picture::alone(&cell.title(), &cell.example))
+        Some(timeline::alone(&cell.title(), &cell.example))
     }
 
     /// Everything, for readers who have never heard of it.
@@ -38,7 +38,7 @@ impl Report {
                     meta name="color-scheme" content="light dark";
                     link rel="icon" href="data:,";
                     title { "Fault-injection results" }
-                    style { (PreEscaped(picture::STYLE)) (PreEscaped(include_str!("page.css"))) }
+                    style { (PreEscaped(timeline::STYLE)) (PreEscaped(include_str!("page.css"))) }
                 }
                 body {
                     main {

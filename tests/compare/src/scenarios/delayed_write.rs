@@ -1,7 +1,7 @@
 use super::Scenario;
 use crate::Order;
-use crate::stage::Stage;
-use crate::trouble::Played;
+use crate::error::Played;
+use crate::testbed::Stage;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S3",

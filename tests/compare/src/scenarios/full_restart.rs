@@ -1,6 +1,6 @@
 use super::{Scenario, another_one_asks, ensure_lease_remains, increment};
-use crate::stage::Stage;
-use crate::trouble::Played;
+use crate::error::Played;
+use crate::testbed::Stage;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S25",

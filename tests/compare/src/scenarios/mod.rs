@@ -6,54 +6,54 @@ use futures_util::future::BoxFuture;
 use lock_core::Clock;
 
 use crate::Order;
-use crate::stage::Stage;
-use crate::trouble::Played;
-use crate::worker::Worker;
+use crate::error::Played;
+use crate::testbed::Stage;
+use crate::worker_handle::Worker;
 
-mod client_clock;
-mod clock;
-mod crash;
-mod cut_off;
+mod backup_restore;
+mod client_clock_skew;
+mod clock_jump;
+mod delayed_acquire;
 mod delayed_write;
 mod failover;
 mod full_restart;
-mod handed_on;
-mod killed;
-mod lost_reply;
-mod outage;
-mod overtaken;
-mod pause;
-mod pause_while_asking;
+mod holder_crash;
+mod lost_response;
+mod majority_outage;
+mod no_fault;
+mod partitioned_holder;
+mod pause_during_acquire;
+mod paused_holder;
 mod paused_leader;
 mod planned_failover;
-mod read_then_write;
-mod recovery;
-mod restore;
-mod skew;
+mod recovery_time;
+mod server_clock_skew;
+mod server_crash;
+mod stale_write_after_read;
 
 /// All scenarios, in the order of the matrix rows.
 pub const SCENARIOS: &[Scenario] = &[
-    handed_on::SCENARIO,
-    pause::SCENARIO,
-    pause_while_asking::SCENARIO,
+    no_fault::SCENARIO,
+    paused_holder::SCENARIO,
+    pause_during_acquire::SCENARIO,
     delayed_write::SCENARIO,
-    killed::SCENARIO,
-    cut_off::SCENARIO,
-    lost_reply::SCENARIO,
-    overtaken::SCENARIO,
-    crash::SCENARIO,
+    holder_crash::SCENARIO,
+    partitioned_holder::SCENARIO,
+    lost_response::SCENARIO,
+    delayed_acquire::SCENARIO,
+    server_crash::SCENARIO,
     failover::SCENARIO,
     planned_failover::SCENARIO,
-    clock::SCENARIO,
+    clock_jump::SCENARIO,
     paused_leader::SCENARIO,
-    recovery::SCENARIO,
-    outage::SCENARIO,
-    read_then_write::SCENARIO,
-    skew::FAILOVER_BEHIND,
-    skew::FAILOVER_AHEAD,
-    skew::RESTART_BEHIND,
-    client_clock::SCENARIO,
-    restore::SCENARIO,
+    recovery_time::SCENARIO,
+    majority_outage::SCENARIO,
+    stale_write_after_read::SCENARIO,
+    server_clock_skew::FAILOVER_BEHIND,
+    server_clock_skew::FAILOVER_AHEAD,
+    server_clock_skew::RESTART_BEHIND,
+    client_clock_skew::SCENARIO,
+    backup_restore::SCENARIO,
     full_restart::SCENARIO,
 ];
 

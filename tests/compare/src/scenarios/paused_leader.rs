@@ -3,8 +3,8 @@ use std::time::Duration;
 use lock_lab::{Direction, Flow};
 
 use super::Scenario;
-use crate::stage::Stage;
-use crate::trouble::{Played, Trouble};
+use crate::error::{Played, Trouble};
+use crate::testbed::Stage;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S13",

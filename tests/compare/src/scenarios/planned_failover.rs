@@ -1,6 +1,6 @@
 use super::{Scenario, acquires_if_confirmed, another_one_asks};
-use crate::stage::Stage;
-use crate::trouble::Played;
+use crate::error::Played;
+use crate::testbed::Stage;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S11",

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::flaws::{FLAW_OF_REDIS, OWN_TOKENS};
+use crate::flawed_clients::{FLAW_OF_REDIS, OWN_TOKENS};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_lock-compare");
 

@@ -3,48 +3,48 @@
 
 mod command_line;
 mod exploration;
-mod flaws;
-mod planted;
-mod played;
+mod flaw_detection;
+mod flawed_clients;
+mod scenarios;
 
 use std::process::ExitCode;
 
 use lock_lab::{MARIADB, MINIO, POSTGRES, REDIS, run_tests_with, tests};
 
 fn main() -> ExitCode {
-    if let Some(played) = lock_compare::plays_a_part(flaws::client) {
+    if let Some(played) = lock_compare::plays_a_part(flawed_clients::client) {
         return played;
     }
-    if std::env::var_os(flaws::FLAW_OF_REDIS).is_some() {
+    if std::env::var_os(flawed_clients::FLAW_OF_REDIS).is_some() {
         return lock_compare::main();
     }
     let on_redis = tests![
         exploration::two_holders_on_redis_are_found_reduced_and_judged_a_trade_off,
         exploration::a_flaw_inside_the_assumptions_fails_the_exploration,
-        played::a_paused_holder_harms_what_checks_no_tokens,
-        played::a_grant_that_comes_late_is_none,
-        played::a_request_that_arrives_late_leaves_nothing,
-        played::two_holders_after_a_crash_are_told_apart_by_their_tokens,
-        played::a_fence_at_writes_alone_loses_updates,
-        played::rslock_loses_a_lock_in_a_restart,
-        planted::a_deadline_that_counts_from_the_reply_lets_two_in,
-        planted::a_release_without_a_look_lets_two_in,
-        planted::tokens_that_each_client_counts_by_itself_do_not_rise,
-        planted::a_counter_that_is_lost_turns_the_fence_against_the_holder,
-        planted::a_client_that_leaves_no_mark_leaves_a_ghost,
-        planted::a_watch_over_the_lease_that_can_be_blocked_tells_too_late,
+        scenarios::a_paused_holder_harms_what_checks_no_tokens,
+        scenarios::a_grant_that_comes_late_is_none,
+        scenarios::a_request_that_arrives_late_leaves_nothing,
+        scenarios::two_holders_after_a_crash_are_told_apart_by_their_tokens,
+        scenarios::a_fence_at_writes_alone_loses_updates,
+        scenarios::rslock_loses_a_lock_in_a_restart,
+        flaw_detection::a_deadline_that_counts_from_the_reply_lets_two_in,
+        flaw_detection::a_release_without_a_look_lets_two_in,
+        flaw_detection::tokens_that_each_client_counts_by_itself_do_not_rise,
+        flaw_detection::a_counter_that_is_lost_turns_the_fence_against_the_holder,
+        flaw_detection::a_client_that_leaves_no_mark_leaves_a_ghost,
+        flaw_detection::a_watch_over_the_lease_that_can_be_blocked_tells_too_late,
         command_line::whoever_interrupts_it_finds_nothing_left,
         command_line::a_server_that_is_missing_is_named_with_its_package,
         command_line::what_is_wrong_in_the_command_line_is_named,
     ];
     let on_postgres = tests![
-        played::postgres_keeps_a_lock_through_a_crash,
-        played::postgres_tokens_survive_a_failover,
-        played::a_failover_to_a_clock_that_is_behind_defeats_fencing_without_a_synchronous_standby,
-        played::a_restore_gives_two_holders_whose_tokens_increase,
+        scenarios::postgres_keeps_a_lock_through_a_crash,
+        scenarios::postgres_tokens_survive_a_failover,
+        scenarios::a_failover_to_a_clock_that_is_behind_defeats_fencing_without_a_synchronous_standby,
+        scenarios::a_restore_gives_two_holders_whose_tokens_increase,
     ];
-    let on_mysql = tests![played::a_delayed_response_on_a_record_store_is_that_of_the_write];
-    let on_s3 = tests![played::a_clock_jump_gives_two_holders_on_s3_without_a_takeover_delay];
+    let on_mysql = tests![scenarios::a_delayed_response_on_a_record_store_is_that_of_the_write];
+    let on_s3 = tests![scenarios::a_clock_jump_gives_two_holders_on_s3_without_a_takeover_delay];
     let mut all = Vec::from_iter(on_redis.into_iter().map(|test| (Some(REDIS), test)));
     all.extend(on_postgres.map(|test| (Some(POSTGRES), test)));
     all.extend(on_mysql.map(|test| (Some(MARIADB), test)));

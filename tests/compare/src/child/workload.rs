@@ -1,0 +1,182 @@
+//! The work of a worker process in an exploration: it competes for locks of every kind until it is killed.
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use fastrand::Rng;
+use futures_util::future::{join_all, try_join_all};
+use lock_conformance::{Event, What};
+use lock_core::{BootTime, Clock, Lock, LockClient, LockGuard, LossReason, Mode, PeriodicRun};
+use tokio::time::{sleep, timeout};
+
+use crate::child::resource::Resource;
+use crate::trial_log::{Deed, Effect, Fence, Line, Said, say};
+
+/// How often a holder checks its lease. A shorter overlap of two holders can go unnoticed.
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A loop that uses one lock or primitive. Every worker runs the same tasks, so each has a competitor in every other.
+#[derive(Clone, Copy)]
+enum Task {
+    /// Holds a lock briefly, so that faults find requests in flight.
+    Short(usize),
+    /// Holds a lock through several extensions, so that faults find a holder and waiters.
+    Long(usize),
+    ReadWrite(usize),
+    Permit,
+    Set,
+    Job,
+}
+
+pub(crate) struct Workload {
+    client: LockClient,
+    resource: Resource,
+    ttl: Duration,
+    /// The number of the next acquisition, with the worker's number in the upper half.
+    next_op: AtomicU64,
+}
+
+impl Workload {
+    pub(crate) fn new(number: u32, client: LockClient, resource: Resource, ttl: Duration) -> Self {
+        Self { client, resource, ttl, next_op: AtomicU64::new(u64::from(number) << u32::BITS) }
+    }
+
+    /// Returns only if the resource fails.
+    pub(crate) async fn run(&self, seed: u64) -> io::Result<()> {
+        let capabilities = self.client.capabilities();
+        let mut tasks = vec![Task::Permit, Task::Set];
+        tasks.extend((0..4).map(Task::Short).chain((0..24).map(Task::Long)));
+        tasks.extend((0..3).map(Task::ReadWrite).filter(|_| capabilities.can_share));
+        tasks.extend(capabilities.has_watermarks.then_some(Task::Job));
+        let mut rng = Rng::with_seed(seed);
+        try_join_all(tasks.into_iter().map(|task| self.repeat(task, rng.fork()))).await.map(drop)
+    }
+
+    async fn repeat(&self, task: Task, mut rng: Rng) -> io::Result<()> {
+        loop {
+            sleep(self.ttl.mul_f64(rng.f64() / 10.0)).await;
+            let longest = match task {
+                Task::Long(_) => 2.5,
+                Task::Short(_) | Task::Job => 0.05,
+                Task::ReadWrite(_) | Task::Permit | Task::Set => rng.f64(),
+            };
+            let time = self.ttl.mul_f64(rng.f64() * longest);
+            if let Task::Job = task {
+                self.run_job(time).await?;
+                continue;
+            }
+            // Some acquisitions time out, and others are cancelled.
+            let cancel_after = self.ttl.mul_f64(rng.f64() * 3.0);
+            let requested = now();
+            if let Ok(Ok(guards)) = timeout(cancel_after, self.acquire(task, &mut rng)).await {
+                try_join_all(guards.iter().map(|guard| self.hold(guard, requested, time, None))).await?;
+                // The others are released by their guards, in the background.
+                if rng.bool() {
+                    join_all(guards.iter().map(LockGuard::release)).await;
+                }
+            }
+        }
+    }
+
+    async fn acquire(&self, task: Task, rng: &mut Rng) -> lock_core::Result<Vec<LockGuard>> {
+        let wait = self.ttl.mul_f64(rng.f64() * 3.0);
+        let lock = match task {
+            Task::Short(number) => self.lock(&format!("short/{number}")),
+            Task::Long(number) => self.lock(&format!("long/{number}")),
+            Task::ReadWrite(number) if rng.u8(..3) == 0 => self.lock(&format!("shared/{number}")),
+            Task::ReadWrite(number) => self.lock(&format!("shared/{number}")).shared(),
+            Task::Job => self.lock("job"),
+            Task::Permit => {
+                let semaphore = self.client.semaphore("permits", 2).ttl(self.ttl).wait(wait);
+                return Ok(vec![semaphore.acquire().await?.into()]);
+            }
+            Task::Set => {
+                let locks = rng.choose_multiple(0..4, 2).into_iter().map(|number| self.lock(&format!("set/{number}")));
+                return Ok(self.client.all(locks).wait(wait).acquire().await?.into_guards());
+            }
+        };
+        Ok(vec![lock.wait(wait).acquire().await?])
+    }
+
+    async fn run_job(&self, time: Duration) -> io::Result<()> {
+        let period = (self.ttl.as_secs() / 2).max(1);
+        let run = PeriodicRun::new(self.lock("job"), Duration::from_secs(period)).map_err(io::Error::other)?;
+        let requested = now();
+        if let Ok(Some(guard)) = run.acquire(|_| ()).await
+            && run.record_start(&guard).await.is_ok()
+        {
+            // Two digits fit into a timeline, and a round has fewer periods.
+            self.hold(&guard, requested, time, Some(run.start() / period % 100)).await?;
+        }
+        Ok(())
+    }
+
+    fn lock(&self, name: &str) -> Lock {
+        self.client.lock(name).ttl(self.ttl)
+    }
+
+    /// Logs a hold that lasts for `time`, unless the lock is lost. A writer increments the lock's counter meanwhile,
+    /// even after a loss. A job logs its `period` as an unfenced write.
+    ///
+    /// The log shows only the time during which the guard certainly reported the lock as held.
+    async fn hold(
+        &self,
+        guard: &LockGuard,
+        requested: BootTime,
+        time: Duration,
+        period: Option<u64>,
+    ) -> io::Result<()> {
+        let op = self.next_op.fetch_add(1, Ordering::Relaxed);
+        let record = |at, what| say(&Said::Told(Event::new(at, op, guard.name().clone(), what).into()));
+        let access = |value| self.resource.asks(Fence::ReadsAndWrites, value, (guard.name(), op, guard.token()));
+        let lease = guard.lease();
+        let granted = now();
+        let mut until = lease.deadline();
+        if !lease.is_held() {
+            return Ok(());
+        }
+        let is_reader = guard.mode() == Mode::Shared;
+        record(requested, if is_reader { What::AsksShared } else { What::Asks });
+        record(granted, What::Granted { token: guard.token(), until });
+        let mut unwritten = None;
+        if let Some(period) = period {
+            let name = guard.name().clone();
+            let run = Effect { at: granted, name, fence: Fence::None, op, deed: Deed::Written(period) };
+            say(&Said::Told(Line::Effect(run)));
+        } else if !is_reader && let Deed::Read(value) = access(None).await? {
+            unwritten = Some(value + 1);
+        }
+
+        let mut last_held = granted;
+        loop {
+            let checked = now();
+            let deadline = lease.deadline();
+            if !lease.is_held() {
+                let has_expired = lease.lost().await == LossReason::Expired;
+                record(if has_expired { checked } else { last_held }, What::Lost);
+                break;
+            }
+            last_held = checked;
+            if deadline != until {
+                until = deadline;
+                record(checked, What::Extended { until });
+            }
+            if checked < granted + time {
+                sleep(CHECK_INTERVAL).await;
+            } else if unwritten.is_some() {
+                access(unwritten.take()).await?;
+            } else {
+                record(checked, What::Releases);
+                break;
+            }
+        }
+        if unwritten.is_some() {
+            access(unwritten).await?;
+        }
+        Ok(())
+    }
+}
+
+fn now() -> BootTime {
+    Clock::system().now()
+}

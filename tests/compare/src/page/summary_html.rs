@@ -1,0 +1,85 @@
+//! The summary, as tables of the page.
+use maud::{Markup, html};
+
+use crate::deployments::deployment;
+use crate::grades::{Assessment, FAULT_GROUPS, Grade};
+use crate::report::Report;
+use crate::summary_rows::{COST_HEADINGS, Row, STAR, STAR_MEANING};
+
+impl Report {
+    pub(super) fn summary_tables(&self) -> Markup {
+        let rows = self.summary();
+        if rows.is_empty() {
+            return html! { @if !self.cells.is_empty() { p { "This run is incomplete, so it has no summary." } } };
+        }
+        let notes = self.notes(&rows);
+        let (featured, others): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| row.is_featured);
+        html! {
+            ul.signs #answers {
+                @for grade in Grade::ALL {
+                    li { span class={ "badge " (class(grade)) } { (grade.symbol()) } " " (grade.meaning()) }
+                }
+                li { (STAR) " " (STAR_MEANING) }
+            }
+            (table(&featured))
+            @for note in notes { p.note { (note) } }
+            dl.legend {
+                @for faults in FAULT_GROUPS { div { dt { (faults.name) } dd { (faults.meaning) } } }
+            }
+            p.note { "Select a cell to see its timeline." }
+            @if !featured.is_empty() && !others.is_empty() { h2 #settings { "Other settings" } }
+            (table(&others))
+        }
+    }
+}
+
+fn table(rows: &[Row<'_>]) -> Markup {
+    html! {
+        @if !rows.is_empty() {
+            table.grid.summary {
+                thead {
+                    tr {
+                        td {}
+                        @for faults in FAULT_GROUPS { th scope="col" title=(faults.meaning) { (faults.name) } }
+                        @for heading in COST_HEADINGS { th.number scope="col" { (heading) } }
+                    }
+                }
+                tbody {
+                    @for row in rows {
+                        tr.robust[row.is_robust] {
+                            th scope="row" title=[deployment(row.deployment).map(|found| found.about)] {
+                                (row.backend) " " span.settings { (row.settings) }
+                                @if row.is_robust { " " (STAR) }
+                            }
+                            @for assessment in &row.assessments { (cell(assessment)) }
+                            @for cost in &row.costs { td.number { (cost) } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn cell(Assessment { grade, timeline, reason }: &Assessment) -> Markup {
+    let meaning = reason.as_ref().map_or(grade.meaning().to_owned(), |reason| format!("{}: {reason}", grade.meaning()));
+    html! {
+        td class=(class(*grade)) title=(meaning) {
+            @if let Some(timeline) = timeline {
+                a href={ "#" (timeline) } aria-label=(meaning) { (grade.symbol()) }
+            } @else {
+                (grade.symbol())
+            }
+        }
+    }
+}
+
+pub(super) fn class(grade: Grade) -> &'static str {
+    match grade {
+        Grade::Survived => "good",
+        Grade::FenceHeld => "fair",
+        Grade::FencingFailed => "bad",
+        Grade::Untested => "untested",
+        Grade::CannotOccur => "impossible",
+    }
+}

@@ -1,0 +1,193 @@
+//! The results on one screen: a row for each deployment, with its grades and its costs.
+use std::time::Duration;
+
+use crate::deployments::{Label, deployment, label};
+use crate::grades::{Assessment, CLOCK_JUMP, CLOCK_SKEW, FAILOVER, FAULT_GROUPS, Grade};
+use crate::outcome::median;
+use crate::profile::Profile;
+use crate::report::{Cell, Report};
+use crate::throughput::TASKS;
+use crate::{SCENARIOS, schemes};
+
+pub(crate) const COST_HEADINGS: [&str; 3] = ["holder crash", "server crash", "cycles/s"];
+
+/// Marks a row that [is robust](Row::is_robust).
+pub(crate) const STAR: &str = "★";
+pub(crate) const STAR_MEANING: &str =
+    "guarantees one holder across a failover and a clock jump, and survived both and clock skew";
+
+const NOT_MEASURED: &str = "–";
+
+/// Results that an older release saved lack these.
+const OPTIONAL_SCENARIOS: [&str; 8] = ["S13", "S14", "S20", "S21", "S22", "S23", "S24", "S25"];
+
+#[derive(Debug)]
+pub(crate) struct Row<'a> {
+    pub(crate) deployment: &'a str,
+    pub(crate) backend: &'a str,
+    /// What a user has to configure.
+    pub(crate) settings: String,
+    pub(crate) is_featured: bool,
+    /// Whether it has earned the [`STAR`].
+    pub(crate) is_robust: bool,
+    pub(crate) assessments: [Assessment; FAULT_GROUPS.len()],
+    pub(crate) costs: [String; COST_HEADINGS.len()],
+}
+
+impl Report {
+    /// Returns nothing for a run of selected scenarios.
+    pub(crate) fn summary(&self) -> Vec<Row<'_>> {
+        let (scenarios, deployments) = self.rows_and_columns();
+        let mut required = SCENARIOS.iter().filter(|scenario| !OPTIONAL_SCENARIOS.contains(&scenario.id));
+        if !required.all(|scenario| scenarios.contains(&scenario.id)) {
+            return Vec::new();
+        }
+        deployments.into_iter().map(|name| self.row(name)).collect()
+    }
+
+    fn row<'a>(&self, name: &'a str) -> Row<'a> {
+        let label = label(name);
+        let has_survived = |faults| self.assess(name, faults).grade == Grade::Survived;
+        let throughput = self.throughput.get(name).copied().map_or(NOT_MEASURED.to_owned(), rounded);
+        Row {
+            deployment: name,
+            backend: label.map_or(name, |label| label.backend),
+            settings: label.map(|label| settings(name, label)).unwrap_or_default(),
+            is_featured: label.is_some_and(|label| label.is_featured),
+            is_robust: [FAILOVER, CLOCK_JUMP, CLOCK_SKEW].into_iter().all(has_survived)
+                && label.is_some_and(declares_safe_failover)
+                && !self.has_bugs(name),
+            assessments: FAULT_GROUPS.map(|faults| self.assess(name, faults)),
+            costs: [self.wait("S4", name), self.wait("S14", name), throughput],
+        }
+    }
+
+    /// Returns the time until the next grant in a scenario: in seconds with the default timing, and otherwise in TTLs.
+    fn wait(&self, scenario: &str, deployment: &str) -> String {
+        let at_defaults = if self.profile == Profile::Defaults { &self.cells } else { &self.cells_at_defaults };
+        let time = |cells: &[Cell]| {
+            let cell = cells.iter().find(|cell| cell.scenario == scenario && cell.backend == deployment)?;
+            median(&cell.outages_ms)
+        };
+        match (time(at_defaults), time(&self.cells)) {
+            (Some(time), _) if time < Duration::from_secs(10) => format!("{:.1} s", time.as_secs_f64()),
+            (Some(time), _) => format!("{:.0} s", time.as_secs_f64()),
+            (None, Some(time)) => format!("{:.1} TTL", time.div_duration_f64(Duration::from_millis(self.ttl_ms))),
+            (None, None) => NOT_MEASURED.to_owned(),
+        }
+    }
+
+    /// Returns what a reader of these `rows` has to know, including why each untested cell is.
+    pub(crate) fn notes(&self, rows: &[Row<'_>]) -> Vec<String> {
+        let mut notes = vec![
+            "A fence is a resource that checks fencing tokens. Where a restore defeats it, raise token_offset."
+                .to_owned(),
+        ];
+        for row in rows {
+            let untested = row.assessments.iter().filter(|assessment| assessment.grade == Grade::Untested);
+            for reason in untested.filter_map(|assessment| assessment.reason.as_ref()) {
+                let note = format!("Not tested on {}: {reason}.", row.backend);
+                if !notes.contains(&note) {
+                    notes.push(note);
+                }
+            }
+            if self.has_bugs(row.deployment) {
+                notes.push(format!(
+                    "BUG: random faults broke a guarantee of {} inside its assumptions.",
+                    row.deployment
+                ));
+            }
+        }
+        let timing = if self.profile == Profile::Defaults || !self.cells_at_defaults.is_empty() {
+            "the default TTL of 30 s and the servers' default timeouts".to_owned()
+        } else {
+            format!("a TTL of {} s and short timeouts", self.ttl_ms / 1000)
+        };
+        notes.push(format!(
+            "The crash columns show the wait for the next grant, with {timing}. A server that is not replaced \
+             automatically is restarted immediately. Cycles/s counts acquire and release by {TASKS} tasks."
+        ));
+        notes
+    }
+}
+
+/// MySQL survives the scenarios with a semi-synchronous replica, but that can still lose what it has acknowledged.
+fn declares_safe_failover(label: Label) -> bool {
+    schemes().builder(label.url).is_ok_and(|client| client.capabilities().is_failover_safe)
+}
+
+/// Returns the URL options, the client's option and the servers' settings of a deployment.
+fn settings(name: &str, label: Label) -> String {
+    let mut parts = Vec::from_iter(label.url.find('?').map(|query| &label.url[query..]));
+    if deployment(name).is_some_and(|deployment| deployment.has_takeover_delay()) {
+        parts.push("takeover_delay=30s");
+    }
+    if !label.servers.is_empty() {
+        parts.push(label.servers);
+    }
+    if parts.is_empty() { "defaults".to_owned() } else { parts.join(", ") }
+}
+
+/// Keeps two significant digits, and separates the thousands.
+fn rounded(number: u64) -> String {
+    let unit = 10_u64.pow(number.checked_ilog10().unwrap_or(0).saturating_sub(1));
+    match (number + unit / 2) / unit * unit {
+        rounded @ ..1000 => rounded.to_string(),
+        rounded => format!("{},{:03}", rounded / 1000, rounded % 1000),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::DEPLOYMENTS;
+
+    #[test]
+    fn throughput_has_two_significant_digits() {
+        assert_eq!([0, 7, 994, 996, 15_499].map(rounded), ["0", "7", "990", "1,000", "15,000"]);
+    }
+
+    #[test]
+    fn a_run_that_left_out_a_scenario_has_no_summary() {
+        let mut report = Report::published();
+        assert_eq!(report.summary().len(), DEPLOYMENTS.len());
+        report.cells.retain(|cell| cell.scenario != "S9");
+        assert!(report.summary().is_empty());
+    }
+
+    #[test]
+    fn the_published_results_have_every_scenario_on_every_deployment() {
+        let report = Report::published();
+        for deployment in DEPLOYMENTS {
+            assert!(label(deployment.name).is_some(), "{} has no label", deployment.name);
+            for scenario in SCENARIOS {
+                let cell = report.cell(scenario.id, deployment.name).unwrap();
+                assert!(cell.played == report.trials || cell.not_applicable.is_some(), "{}", cell.name());
+            }
+            let explorations = report.explorations.iter().filter(|found| found.backend == deployment.name);
+            let seconds = explorations.map(|found| found.seconds).fold(0.0, f64::max);
+            assert!(seconds >= 180.0, "{} was explored for {seconds} s", deployment.name);
+        }
+    }
+
+    #[test]
+    fn a_star_needs_the_results_and_the_guarantee() {
+        let report = Report::published();
+        let robust = report.summary().into_iter().filter(|row| row.is_robust).map(|row| row.deployment);
+        let expected = ["sentinel-takeover", "zookeeper", "postgres-takeover", "kubernetes-takeover"];
+        assert_eq!(Vec::from_iter(robust), expected);
+    }
+
+    #[test]
+    fn waits_are_for_the_default_ttl_or_in_ttls() {
+        let waited = |millis| {
+            let mut cell = Cell::new("S4", "redis");
+            cell.outages_ms.push(millis);
+            vec![cell]
+        };
+        let mut report = Report { ttl_ms: 2000, cells: waited(1400.0), ..Report::default() };
+        assert_eq!(report.wait("S4", "redis"), "0.7 TTL");
+        report.cells_at_defaults = waited(29_300.0);
+        assert_eq!(report.wait("S4", "redis"), "29 s");
+    }
+}
