@@ -1,3 +1,4 @@
+//! The command-line arguments.
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -5,15 +5,17 @@ use std::{fs, io};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::error::Played;
+use crate::error::TrialResult;
 use crate::servers::Servers;
 
 #[derive(Debug)]
-pub(crate) struct Backup(TempDir);
+pub(crate) struct Backup {
+    copies: TempDir,
+}
 
 impl Backup {
     /// Stops the servers, copies their data, and restarts them.
-    pub(crate) async fn create(servers: &dyn Servers) -> Played<Self> {
+    pub(crate) async fn create(servers: &dyn Servers) -> TrialResult<Self> {
         let copies = TempDir::new()?;
         servers.save().await?;
         let stopped = stop(servers)?;
@@ -21,23 +23,27 @@ impl Backup {
             copy(directory, &copies.path().join(index.to_string())).await?;
         }
         servers.restart(&stopped).await?;
-        Ok(Self(copies))
+        Ok(Self { copies })
     }
 
     /// Stops the servers, replaces their data, and restarts them.
-    pub(crate) async fn restore(&self, servers: &dyn Servers) -> Played {
+    pub(crate) async fn restore(&self, servers: &dyn Servers) -> TrialResult {
         let stopped = stop(servers)?;
         for (index, directory) in servers.data_directories().iter().enumerate() {
             fs::remove_dir_all(directory)?;
-            copy(&self.0.path().join(index.to_string()), directory).await?;
+            copy(&self.copies.path().join(index.to_string()), directory).await?;
         }
         servers.restart(&stopped).await
     }
 }
 
 /// Kills the servers that store locks, and returns their indexes.
-fn stop(servers: &dyn Servers) -> Played<Vec<usize>> {
-    (0..servers.data_servers()).map(|server| servers.kill(server).map(|()| server)).collect()
+fn stop(servers: &dyn Servers) -> TrialResult<Vec<usize>> {
+    let indexes = Vec::from_iter(0..servers.data_servers());
+    for server in &indexes {
+        servers.kill(*server)?;
+    }
+    Ok(indexes)
 }
 
 async fn copy(from: &Path, to: &Path) -> io::Result<()> {

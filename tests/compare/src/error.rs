@@ -2,7 +2,7 @@ use lock_lab::ServerError;
 
 /// The reason that a trial did not complete.
 #[derive(Debug, thiserror::Error)]
-pub enum Trouble {
+pub enum TrialError {
     /// The scenario does not apply to this deployment, for the given reason.
     #[error("{0}")]
     NotApplicable(&'static str),
@@ -15,12 +15,12 @@ pub enum Trouble {
     /// A command sent to a Redis server failed.
     #[error("Redis command failed: {0}")]
     Redis(#[from] redis::RedisError),
-    /// A worker failed to carry out an [`Order`](crate::Order).
+    /// A worker failed to run a [`WorkerCommand`](crate::WorkerCommand).
     #[error("worker {worker} failed to run {order}: {message}")]
     Worker {
         /// The worker's number.
         worker: u32,
-        /// The order that failed.
+        /// The command that failed.
         order: String,
         /// The cause of the failure.
         message: String,
@@ -30,5 +30,11 @@ pub enum Trouble {
     Endless(std::time::Duration),
 }
 
+impl TrialError {
+    pub(crate) fn timed_out(limit: std::time::Duration) -> Self {
+        Self::Endless(limit)
+    }
+}
+
 /// The result of a scenario step.
-pub type Played<T = ()> = Result<T, Trouble>;
+pub type TrialResult<T = ()> = Result<T, TrialError>;

@@ -109,44 +109,50 @@ impl Grade {
 #[derive(Debug)]
 pub(crate) struct Assessment {
     pub(crate) grade: Grade,
-    /// The name of a timeline that shows it.
+    /// The name of a timeline that shows the result.
     pub(crate) timeline: Option<String>,
     /// Why a fault was not tested, or cannot occur.
     pub(crate) reason: Option<String>,
 }
 
 impl Report {
-    /// Returns the worst result of `faults`. They are survived only if each that can occur was injected.
+    /// Returns the worst result of `faults`. `Survived` requires that every fault that can occur was injected.
     pub(crate) fn assess(&self, deployment: &str, faults: FaultGroup) -> Assessment {
-        let shown = |grade, timeline| Assessment { grade, timeline: Some(timeline), reason: None };
-        let explained = |grade, reason| Assessment { grade, timeline: None, reason };
+        let with_timeline = |grade, timeline| Assessment { grade, timeline: Some(timeline), reason: None };
+        let with_reason = |grade, reason| Assessment { grade, timeline: None, reason };
         if let Some(timeline) = self.fencing_failure(deployment, faults) {
-            return shown(Grade::FencingFailed, timeline);
+            return with_timeline(Grade::FencingFailed, timeline);
         }
-        // A paused holder still acts as one, although its lease has expired.
-        let stale_write = || self.violation(deployment, faults, &[Outcome::Fence, Outcome::FullFence], &[]);
-        if let Some(timeline) = self.two_holders(deployment, faults).or_else(stale_write) {
-            return shown(Grade::FenceHeld, timeline);
+        if let Some(timeline) = self.two_holders(deployment, faults) {
+            return with_timeline(Grade::FenceHeld, timeline);
         }
-        let mut untested = faults.scenarios.iter().filter_map(|scenario| self.why_untested(scenario, deployment));
-        if let Some(reason) = untested.next() {
-            return explained(Grade::Untested, Some(reason));
+        // These also count as two holders: a paused client still acts as the holder after its lease has expired.
+        if let Some(timeline) = self.violation(deployment, faults, &[Outcome::StaleWrite, Outcome::LostUpdate], &[]) {
+            return with_timeline(Grade::FenceHeld, timeline);
+        }
+        if let Some(reason) = faults.scenarios.iter().find_map(|scenario| self.why_untested(scenario, deployment)) {
+            return with_reason(Grade::Untested, Some(reason));
         }
         let cells = Vec::from_iter(faults.scenarios.iter().filter_map(|scenario| self.cell(scenario, deployment)));
-        match cells.iter().find(|cell| cell.played > 0) {
-            Some(cell) => shown(Grade::Survived, cell.name()),
-            None => explained(Grade::CannotOccur, cells.first().and_then(|cell| cell.not_applicable.clone())),
+        match cells.iter().find(|cell| cell.completed > 0) {
+            Some(cell) => with_timeline(Grade::Survived, cell.name()),
+            None => with_reason(Grade::CannotOccur, cells.first().and_then(|cell| cell.not_applicable.clone())),
         }
     }
 
     /// Returns the name of a timeline in which `faults` gave two clients a valid lease.
     pub(crate) fn two_holders(&self, deployment: &str, faults: FaultGroup) -> Option<String> {
-        self.violation(deployment, faults, &[Outcome::Two], &[Kind::TwoHolders])
+        self.violation(deployment, faults, &[Outcome::TwoHolders], &[Kind::TwoHolders])
     }
 
     /// Returns the name of a timeline in which `faults` gave a bad token, or harmed a fenced resource.
     pub(crate) fn fencing_failure(&self, deployment: &str, faults: FaultGroup) -> Option<String> {
-        self.violation(deployment, faults, &[Outcome::Harmed, Outcome::Tokens], &[Kind::StaleWrite, Kind::BadToken])
+        self.violation(
+            deployment,
+            faults,
+            &[Outcome::FencingFailed, Outcome::BadToken],
+            &[Kind::StaleWrite, Kind::BadToken],
+        )
     }
 
     /// Returns whether an exploration found a violation that no declared assumption explains.
@@ -154,11 +160,14 @@ impl Report {
         self.explorations.iter().any(|exploration| exploration.backend == deployment && exploration.has_bugs())
     }
 
+    /// Returns the name of a timeline in which `faults` caused one of the `outcomes` in a scenario, or one of the
+    /// `kinds` of violation in an exploration.
     fn violation(&self, deployment: &str, faults: FaultGroup, outcomes: &[Outcome], kinds: &[Kind]) -> Option<String> {
-        let cells = self.cells.iter().chain(&self.cells_at_defaults);
-        let mut cells = cells.filter(|cell| cell.backend == deployment && faults.scenarios.contains(&&*cell.scenario));
-        if let Some(cell) = cells.find(|cell| outcomes.iter().any(|outcome| cell.shows(*outcome))) {
-            return Some(cell.name());
+        for cell in self.cells.iter().chain(&self.cells_at_defaults) {
+            let is_relevant = cell.backend == deployment && faults.scenarios.contains(&cell.scenario.as_str());
+            if is_relevant && outcomes.iter().any(|outcome| cell.shows(*outcome)) {
+                return Some(cell.name());
+            }
         }
         for exploration in self.explorations.iter().filter(|exploration| exploration.backend == deployment) {
             for found in &exploration.discoveries {
@@ -174,7 +183,7 @@ impl Report {
         match self.cell(scenario, deployment) {
             None => Some("this run left out a scenario".to_owned()),
             Some(cell) if cell.is_untested() => cell.not_applicable.clone(),
-            Some(cell) if !cell.troubles.is_empty() => Some("a trial did not complete".to_owned()),
+            Some(cell) if !cell.errors.is_empty() => Some("a trial did not complete".to_owned()),
             Some(_) => None,
         }
     }
@@ -205,8 +214,8 @@ mod tests {
         report.cells.retain(|cell| cell.name() != "S12-zookeeper");
         assert_eq!(report.assess("zookeeper", CLOCK_JUMP).grade, Grade::Untested);
         let mut incomplete = Cell::new("S12", "zookeeper");
-        incomplete.played = 1;
-        incomplete.troubles.push("timed out".to_owned());
+        incomplete.completed = 1;
+        incomplete.errors.push("timed out".to_owned());
         report.cells.push(incomplete);
         assert_eq!(report.assess("zookeeper", CLOCK_JUMP).grade, Grade::Untested);
     }

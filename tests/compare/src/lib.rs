@@ -18,17 +18,17 @@
 //! # Adding a scenario or a deployment
 //!
 //! A scenario is a file in `src/scenarios` that lists its steps in order. Scenarios are independent of the backend: if
-//! a deployment does not support a fault, the scenario is [not applicable](Trouble::NotApplicable) to it. A deployment
-//! is a file in `src/deployments` that starts and stops the servers and injects faults into them. Add the new file to
-//! the list in that directory's `mod.rs`. A scenario also needs a column in `src/grades.rs`, and a deployment a name in
-//! `src/deployments/labels.rs`. `explore` then covers a new deployment too, with the faults that its [`Servers`]
-//! support. If the backend's assumption has a new clause, add that to `src/explore/hazard.rs`.
+//! a deployment does not support a fault, the scenario is [not applicable](TrialError::NotApplicable) to it. A
+//! deployment is a file in `src/deployments` that starts and stops the servers and injects faults into them. Add the
+//! new file to the list in that directory's `mod.rs`. A scenario also needs a column in `src/grades.rs`, and a
+//! deployment a name in `src/deployments/labels.rs`. `explore` then covers a new deployment too, with the faults that
+//! its [`Servers`] support. If the backend's assumption has a new clause, add that to `src/explore/hazard.rs`.
 //!
 //! # Limitations
 //!
 //! Passing a few trials does not prove that a backend is safe. Everything runs on one host, with a shared clock and a
 //! loopback network.
-#![allow(clippy::missing_errors_doc, reason = "Trouble documents how a scenario step can fail")]
+#![allow(clippy::missing_errors_doc, reason = "TrialError documents how a scenario step can fail")]
 
 mod args;
 mod backup;
@@ -37,6 +37,7 @@ mod checks;
 mod child;
 mod cli;
 mod deployments;
+mod deprecated;
 mod error;
 mod explore;
 mod grades;
@@ -51,6 +52,7 @@ mod requirement_tests;
 mod rule;
 mod scenarios;
 mod servers;
+mod span;
 mod summary_rows;
 mod testbed;
 mod throughput;
@@ -65,28 +67,38 @@ mod worker_handle;
 use std::time::Duration;
 
 pub use baselines::schemes;
-pub use child::{Order, plays_a_part};
+pub use child::protocol::WorkerCommand;
+pub use child::run_if_child_process;
 pub use cli::main;
 pub use deployments::{DEPLOYMENTS, Deployment};
-pub use error::{Played, Trouble};
+pub use error::{TrialError, TrialResult};
 pub use network::Network;
 pub use rule::{Finding, Rule};
 pub use scenarios::{SCENARIOS, Scenario};
 pub use servers::Servers;
-pub use testbed::Stage;
+pub use testbed::Testbed;
 pub use trial::{Trial, client};
-pub use trial_log::{Deed, Effect, Fault, Fence, Line, Setting};
+pub use trial_log::{Access, Effect, Fault, Fence, Line, TrialParameters};
 pub use verdict::Verdict;
 pub use worker_handle::{Pending, Worker};
 
-/// How long a lock outlives a holder of which nothing is heard: the shortest time that all services can do.
+// Released names that have been replaced. The types are re-exported rather than given deprecated aliases, because enum
+// variants cannot be imported through an alias.
+pub use child::protocol::WorkerCommand as Order;
+#[allow(deprecated, reason = "it is part of the released API")]
+pub use deprecated::plays_a_part;
+pub use error::{TrialError as Trouble, TrialResult as Played};
+pub use testbed::Testbed as Stage;
+pub use trial_log::{Access as Deed, TrialParameters as Setting};
+
+/// The TTL in most scenarios: the shortest that all backends support.
 const TTL: Duration = Duration::from_secs(2);
 
-/// The longest lease that anybody may have on Redlock's servers, in place of a minute.
-const LONGEST_LEASE: Duration = TTL;
+/// The maximum TTL of the Redlock backend in the fast profile.
+const REDLOCK_MAX_TTL: Duration = TTL;
 
 /// The maximum TTL of the Redlock backend, as a `redlock:` URL configures it.
-const DEFAULT_LONGEST_LEASE: Duration = Duration::from_secs(60);
+const DEFAULT_REDLOCK_MAX_TTL: Duration = Duration::from_secs(60);
 
 /// The TTL of a client that sets none.
 const DEFAULT_TTL: Duration = Duration::from_secs(30);

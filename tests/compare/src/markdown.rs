@@ -1,4 +1,4 @@
-//! A report as text, which is also Markdown.
+//! Renders a report as Markdown that is also readable in a terminal.
 use std::fmt;
 
 use crate::grades::{FAULT_GROUPS, Grade};
@@ -21,7 +21,9 @@ impl Report {
         if rows.is_empty() {
             return String::new();
         }
-        let headings = [&["deployment"], &FAULT_GROUPS.map(|faults| faults.name)[..], &COST_HEADINGS].concat();
+        let mut headings = vec!["deployment"];
+        headings.extend(FAULT_GROUPS.map(|faults| faults.name));
+        headings.extend(COST_HEADINGS);
         let lines = rows.iter().map(|row| {
             let star = if row.is_robust { format!(" {STAR}") } else { String::new() };
             let mut line = vec![format!("{}: {}{star}", row.backend, row.settings)];
@@ -34,14 +36,15 @@ impl Report {
         table(&headings, lines) + &list([legend].into_iter().chain(self.notes(&rows)))
     }
 
-    /// Has a row for each deployment, and a column for each scenario.
+    /// Returns the matrix, which has a row for each deployment and a column for each scenario.
     fn matrix_text(&self) -> String {
-        let (scenarios, deployments) = self.rows_and_columns();
+        let scenarios = self.scenarios();
+        let deployments = self.deployments();
         if scenarios.is_empty() {
             return String::new();
         }
         let has_words = scenarios.len() <= MAX_COLUMNS_OF_WORDS;
-        let describe = if has_words { Cell::says } else { Cell::mark };
+        let describe = if has_words { Cell::describe } else { Cell::mark };
         let mut text = String::new();
         for columns in scenarios.chunks(MAX_COLUMNS) {
             let rows = deployments.iter().map(|name| {
@@ -52,18 +55,19 @@ impl Report {
             let titles = Vec::from_iter(columns.iter().map(|id| format!("{id}: {}.", title(id))));
             text += &(textwrap::fill(&titles.join(" "), LINE_WIDTH) + "\n\n");
         }
-        let troubles = self.cells.iter().filter(|cell| !cell.troubles.is_empty());
-        let troubles = troubles.map(|cell| format!("{} did not complete: {}", cell.name(), cell.troubles.join("; ")));
-        text += &list(self.matrix_legend(has_words).into_iter().chain(troubles));
+
+        let incomplete = self.cells.iter().filter(|cell| !cell.errors.is_empty());
+        let errors = incomplete.map(|cell| format!("{} did not complete: {}", cell.name(), cell.errors.join("; ")));
+        text += &list(self.matrix_legend(has_words).into_iter().chain(errors));
         text + &format!("Trials per cell: {}. TTL: {} ms. Seed: {}.\n\n", self.trials, self.ttl_ms, self.seed)
     }
 
     fn matrix_legend(&self, has_words: bool) -> Vec<String> {
         let mut legend = Vec::new();
         for outcome in Outcome::ALL {
-            if self.cells.iter().any(|cell| cell.outcome().is_some_and(|(worst, _)| worst == outcome)) {
-                let (word, meaning) = outcome.says();
-                legend.push(format!("**{}**: {meaning}", if has_words { word } else { outcome.mark() }));
+            if self.cells.iter().any(|cell| cell.outcome() == Some(outcome)) {
+                let label = if has_words { outcome.name() } else { outcome.mark() };
+                legend.push(format!("**{label}**: {}", outcome.meaning()));
             }
         }
         if has_words {
@@ -112,10 +116,12 @@ impl fmt::Display for Report {
 
 /// Returns the first dotted number or MinIO release date in what a server prints as its version, or else all of it.
 fn version_in(banner: &str) -> &str {
-    if let Some((date, _)) = banner.split_once("RELEASE.").and_then(|(_, release)| release.split_once('T')) {
+    if let Some((_, release)) = banner.split_once("RELEASE.")
+        && let Some((date, _)) = release.split_once('T')
+    {
         return date;
     }
-    let mut numbers = banner.split(|sign: char| !sign.is_ascii_digit() && sign != '.');
+    let mut numbers = banner.split(|c: char| !c.is_ascii_digit() && c != '.');
     numbers.find(|number| number.trim_matches('.').contains('.')).unwrap_or(banner)
 }
 
@@ -134,12 +140,14 @@ fn table(headings: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
     }
     let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or_default();
     let widths = Vec::from_iter((0..headings.len()).map(width));
-    lines.insert(1, widths.iter().map(|width| "-".repeat(*width)).collect());
-    let format = |line: &Vec<String>| {
+    let separator = widths.iter().map(|width| "-".repeat(*width)).collect();
+    lines.insert(1, separator);
+
+    let format_line = |line: &Vec<String>| {
         let cells: String = line.iter().zip(&widths).map(|(text, width)| format!(" {text:width$} |")).collect();
         format!("|{cells}\n")
     };
-    lines.iter().map(format).collect::<String>() + "\n"
+    lines.iter().map(format_line).collect::<String>() + "\n"
 }
 
 #[cfg(test)]

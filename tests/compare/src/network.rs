@@ -1,3 +1,4 @@
+//! Faults of the network between a worker and the servers.
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
@@ -6,42 +7,43 @@ use std::time::Duration;
 use lock_lab::{Direction, Flow, Relay};
 use tokio::time::timeout;
 
-use crate::error::{Played, Trouble};
-use crate::servers::called;
+use crate::error::{TrialError, TrialResult};
+use crate::servers::server_name;
 use crate::trial_log::{Fault, TrialLog};
 use crate::tripwire::Tripwire;
 
 /// Longer than a client of a record store takes to read a lock and send its write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The network between one worker and the servers. A fault lasts until [`heals`](Self::heals) is called.
+/// The network between one worker and the servers. A fault lasts until [`heal`](Self::heal) is called.
 ///
 /// On a record store, a fault that delays or loses the messages of an acquire starts with the write that grants the
 /// lock, and not with the read before it.
 #[derive(Debug)]
 pub struct Network {
-    of: String,
+    /// The name of this network in the log.
+    name: String,
     relays: Vec<Arc<Relay>>,
-    /// In front of the only relay of a record store.
+    /// For a record store, the proxy between the worker and the only relay.
     tripwire: Option<Tripwire>,
     log: TrialLog,
 }
 
 impl Network {
-    pub(crate) async fn new(of: String, servers: &[SocketAddr], log: &TrialLog) -> Played<Self> {
+    pub(crate) async fn new(name: String, servers: &[SocketAddr], log: &TrialLog) -> TrialResult<Self> {
         let mut relays = Vec::with_capacity(servers.len());
         for server in servers {
             relays.push(Arc::new(Relay::to(*server).await?));
         }
-        Ok(Self { of, relays, tripwire: None, log: log.clone() })
+        Ok(Self { name, relays, tripwire: None, log: log.clone() })
     }
 
-    /// Makes the faults of an acquire wait for its write.
-    pub(crate) async fn for_record_store(self) -> Played<Self> {
+    /// Adds a [`Tripwire`], so that a fault aimed at an acquire starts with the write that grants the lock.
+    pub(crate) async fn for_record_store(self) -> TrialResult<Self> {
         Ok(Self { tripwire: Some(Tripwire::to(self.relays[0].address()).await?), ..self })
     }
 
-    /// Where the worker finds the servers.
+    /// Returns the addresses at which the worker reaches the servers.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         match &self.tripwire {
             Some(tripwire) => vec![tripwire.address()],
@@ -50,7 +52,7 @@ impl Network {
     }
 
     /// Sends new connections to other servers, like a host name that now belongs to another machine.
-    pub(crate) fn leads_to(&self, servers: &[SocketAddr]) {
+    pub(crate) fn redirect_to(&self, servers: &[SocketAddr]) {
         for (relay, server) in self.relays.iter().zip(servers) {
             relay.point_to(*server);
             relay.reset();
@@ -58,38 +60,38 @@ impl Network {
     }
 
     /// Blocks all traffic without closing connections.
-    pub fn breaks(&self) -> Played {
-        self.changes("blocks all traffic", Relay::black_hole)
+    pub fn partition(&self) -> TrialResult {
+        self.change_all("blocks all traffic", Relay::black_hole)
     }
 
     /// Blocks traffic to every server outside the range `servers`, indexed from 0.
-    pub fn reaches_only(&self, servers: Range<usize>) -> Played {
+    pub fn allow_only(&self, servers: Range<usize>) -> TrialResult {
         self.block(|server| !servers.contains(&server))
     }
 
     /// Blocks traffic to each server that `is_blocked`.
-    pub(crate) fn block(&self, is_blocked: impl Fn(usize) -> bool) -> Played {
-        self.some()?;
+    pub(crate) fn block(&self, is_blocked: impl Fn(usize) -> bool) -> TrialResult {
+        self.ensure_in_use()?;
         for (number, relay) in self.relays.iter().enumerate().filter(|(number, _)| is_blocked(*number)) {
             relay.black_hole();
-            self.tells(&format!("blocks traffic to {}", called(number)));
+            self.log_state(&format!("blocks traffic to {}", server_name(number)));
         }
         Ok(())
     }
 
     /// Delays all responses.
-    pub fn holds_replies(&self) -> Played {
+    pub fn delay_responses(&self) -> TrialResult {
         self.change_for_acquire("delays all responses", |relay| relay.set(Direction::ToClient, Flow::Hold))
     }
 
     /// Delays or blocks the traffic in one direction.
-    pub(crate) fn set_flow(&self, direction: Direction, flow: Flow) -> Played {
+    pub(crate) fn set_flow(&self, direction: Direction, flow: Flow) -> TrialResult {
         let traffic = if direction == Direction::ToServer { "requests" } else { "responses" };
         let state = match flow {
             Flow::Delay(by) => format!("delays {traffic} by {} ms", by.as_millis()),
             _ => format!("blocks {traffic}"),
         };
-        self.changes(&state, |relay| relay.set(direction, flow))
+        self.change_all(&state, |relay| relay.set(direction, flow))
     }
 
     /// Delays the traffic in one direction until the network heals, without logging that as a fault.
@@ -98,63 +100,64 @@ impl Network {
     }
 
     /// Resets all connections.
-    pub(crate) fn reset(&self) -> Played {
-        self.changes("resets all connections", Relay::reset)
+    pub(crate) fn reset(&self) -> TrialResult {
+        self.change_all("resets all connections", Relay::reset)
     }
 
     /// Drops the next response from each server and closes the connection that carried it.
-    pub fn loses_the_next_reply(&self) -> Played {
+    pub fn drop_next_response(&self) -> TrialResult {
         self.change_for_acquire("drops the next response", |relay| relay.cut_reply_after(0))
     }
 
     /// Stalls existing connections while allowing new ones. Data sent on the stalled connections is delivered when the
     /// network heals.
-    pub fn forgets_its_connections(&self) -> Played {
+    pub fn stall_connections(&self) -> TrialResult {
         self.change_for_acquire("stalls existing connections", Relay::forget)
     }
 
     /// Clears all faults.
-    pub fn heals(&self) {
-        // Noted first, since what arrives then comes later.
-        self.tells(Fault::WORKS);
+    pub fn heal(&self) {
+        // Log first, so that the effects of the delayed messages have later timestamps.
+        self.log_state(Fault::WORKS);
         self.relays.iter().for_each(|relay| relay.heal());
     }
 
     /// Waits until the fault of an acquire has started, and fails if the worker sends no write that starts it.
-    pub(crate) async fn wait_for_fault(&self) -> Played {
+    pub(crate) async fn wait_for_fault(&self) -> TrialResult {
         let Some(tripwire) = &self.tripwire else { return Ok(()) };
         let missed = |_| std::io::Error::other("the worker sent no write that acquires the lock");
         Ok(timeout(WRITE_TIMEOUT, tripwire.tripped()).await.map_err(missed)?)
     }
 
-    fn change_for_acquire(&self, state: &str, change: fn(&Relay)) -> Played {
-        let Some(tripwire) = &self.tripwire else { return self.changes(state, change) };
+    /// Applies `change` immediately, or on a record store when the worker sends the write that grants the lock.
+    fn change_for_acquire(&self, state: &str, change: fn(&Relay)) -> TrialResult {
+        let Some(tripwire) = &self.tripwire else { return self.change_all(state, change) };
         let relay = Arc::clone(&self.relays[0]);
         let log = self.log.clone();
-        let of = self.of.clone();
+        let name = self.name.clone();
         let state = format!("{state} at the granting write");
         tripwire.arm(move || {
-            log.fault(of, state);
+            log.fault(name, state);
             change(&relay);
         });
         Ok(())
     }
 
-    fn changes(&self, state: &str, change: impl Fn(&Relay)) -> Played {
-        self.some()?;
-        self.tells(state);
+    fn change_all(&self, state: &str, change: impl Fn(&Relay)) -> TrialResult {
+        self.ensure_in_use()?;
+        self.log_state(state);
         self.relays.iter().for_each(|relay| change(relay));
         Ok(())
     }
 
-    fn some(&self) -> Played {
+    fn ensure_in_use(&self) -> TrialResult {
         if self.relays.is_empty() {
-            return Err(Trouble::NotApplicable("it does not use the network"));
+            return Err(TrialError::NotApplicable("it does not use the network"));
         }
         Ok(())
     }
 
-    fn tells(&self, state: &str) {
-        self.log.fault(&self.of, state);
+    fn log_state(&self, state: &str) {
+        self.log.fault(&self.name, state);
     }
 }

@@ -1,20 +1,20 @@
-//! What the trials of a cell have shown, in a word.
+//! Classifies the trials of a cell by their worst violation.
 use std::time::Duration;
 
 use crate::report::Cell;
 use crate::{Fence, Rule};
 
-/// What became of a lock and of what it protects, the better first.
+/// What a trial did to the lock and the resource, from best to worst. See [`Self::meaning`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Outcome {
-    Fine,
-    Late,
-    Stuck,
-    Tokens,
-    Fence,
-    FullFence,
-    Two,
-    Harmed,
+    NoViolation,
+    LateNotification,
+    OrphanedLock,
+    BadToken,
+    StaleWrite,
+    LostUpdate,
+    TwoHolders,
+    FencingFailed,
 }
 
 /// The other marks of a [cell](Cell::mark), and their meanings.
@@ -26,74 +26,99 @@ pub(crate) const NOTATION: [(&str, &str); 4] = [
 ];
 
 /// Shorter times without a holder are not shown.
-const WORTH_TELLING: Duration = Duration::from_millis(500);
+const MIN_OUTAGE_SHOWN: Duration = Duration::from_millis(500);
 
 impl Outcome {
-    pub(crate) const ALL: [Self; 8] =
-        [Self::Fine, Self::Late, Self::Stuck, Self::Tokens, Self::Fence, Self::FullFence, Self::Two, Self::Harmed];
+    pub(crate) const ALL: [Self; 8] = [
+        Self::NoViolation,
+        Self::LateNotification,
+        Self::OrphanedLock,
+        Self::BadToken,
+        Self::StaleWrite,
+        Self::LostUpdate,
+        Self::TwoHolders,
+        Self::FencingFailed,
+    ];
 
-    /// Its name in the matrix, and what that means.
-    pub(crate) fn says(self) -> (&'static str, &'static str) {
+    /// Returns the outcome's name in the matrix.
+    pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Fine => ("ok", "one holder at a time, and no other violation"),
-            Self::Late => ("late notice", "a holder was notified of its lost lease only after the next grant"),
-            Self::Stuck => ("orphan", "the service kept a lock that no client held"),
-            Self::Tokens => ("bad token", "a fencing token was repeated or went backwards"),
-            Self::Fence => (
-                "stale write",
-                "a former holder's write corrupted an unfenced resource; checking tokens on writes prevented it",
-            ),
-            Self::FullFence => (
-                "lost update",
-                "an update was lost despite token checks on writes; checking tokens on reads too prevented it",
-            ),
-            Self::Two => ("2 holders", "two clients held the lock concurrently; a fenced resource stayed consistent"),
-            Self::Harmed => ("unsafe", "even a fenced resource accepted a stale write or rejected the current holder"),
+            Self::NoViolation => "ok",
+            Self::LateNotification => "late notice",
+            Self::OrphanedLock => "orphan",
+            Self::BadToken => "bad token",
+            Self::StaleWrite => "stale write",
+            Self::LostUpdate => "lost update",
+            Self::TwoHolders => "2 holders",
+            Self::FencingFailed => "unsafe",
         }
     }
 
-    /// Its name where a table has room for only one character.
+    /// Returns the explanation in the legend.
+    pub(crate) fn meaning(self) -> &'static str {
+        match self {
+            Self::NoViolation => "one holder at a time, and no other violation",
+            Self::LateNotification => "a holder was notified of its lost lease only after the next grant",
+            Self::OrphanedLock => "the service kept a lock that no client held",
+            Self::BadToken => "a fencing token was repeated or went backwards",
+            Self::StaleWrite => {
+                "a former holder's write corrupted an unfenced resource; checking tokens on writes prevented it"
+            }
+            Self::LostUpdate => {
+                "an update was lost despite token checks on writes; checking tokens on reads too prevented it"
+            }
+            Self::TwoHolders => "two clients held the lock concurrently; a fenced resource stayed consistent",
+            Self::FencingFailed => "even a fenced resource accepted a stale write or rejected the current holder",
+        }
+    }
+
+    /// Returns a single character for narrow tables.
     pub(crate) fn mark(self) -> &'static str {
         match self {
-            Self::Fine => "✓",
-            Self::Late => "L",
-            Self::Stuck => "O",
-            Self::Tokens => "T",
-            Self::Fence => "W",
-            Self::FullFence => "U",
-            Self::Two => "2",
-            Self::Harmed => "✗",
+            Self::NoViolation => "✓",
+            Self::LateNotification => "L",
+            Self::OrphanedLock => "O",
+            Self::BadToken => "T",
+            Self::StaleWrite => "W",
+            Self::LostUpdate => "U",
+            Self::TwoHolders => "2",
+            Self::FencingFailed => "✗",
         }
     }
 
     fn is_shown_by(self, rule: Rule) -> bool {
         match self {
-            Self::Fine => false,
-            Self::Late => rule == Rule::Notice,
-            Self::Stuck => rule == Rule::NoGhost,
-            Self::Tokens => rule == Rule::RisingTokens,
-            Self::Fence => harms(rule, Fence::None),
-            Self::FullFence => harms(rule, Fence::Writes),
-            Self::Two => rule == Rule::OneHolder,
-            Self::Harmed => harms(rule, Fence::ReadsAndWrites),
+            Self::NoViolation => false,
+            Self::LateNotification => rule == Rule::Notice,
+            Self::OrphanedLock => rule == Rule::NoGhost,
+            Self::BadToken => rule == Rule::RisingTokens,
+            Self::StaleWrite => is_resource_rule(rule, Fence::None),
+            Self::LostUpdate => is_resource_rule(rule, Fence::Writes),
+            Self::TwoHolders => rule == Rule::OneHolder,
+            Self::FencingFailed => is_resource_rule(rule, Fence::ReadsAndWrites),
         }
     }
 }
 
-/// A resource was harmed when it took what it should not have, or refused the holder.
-fn harms(rule: Rule, fence: Fence) -> bool {
-    matches!(rule, Rule::NoStaleWrite(at) | Rule::NoLostUpdate(at) | Rule::HolderServed(at) if at == fence)
+/// Returns whether `rule` is about the counter with the fencing mode `fence`.
+fn is_resource_rule(rule: Rule, fence: Fence) -> bool {
+    matches!(rule, Rule::NoStaleWrite(mode) | Rule::NoLostUpdate(mode) | Rule::HolderServed(mode) if mode == fence)
 }
 
 impl Cell {
-    /// The worst that happened, and in how many trials. Nothing if none was played to its end.
-    pub(crate) fn outcome(&self) -> Option<(Outcome, u64)> {
-        let times = |outcome: Outcome| {
-            let broken = self.broken.iter().filter(|broken| outcome.is_shown_by(broken.rule));
-            Some((outcome, broken.map(|broken| broken.trials).max()?))
-        };
-        let worst = Outcome::ALL.into_iter().rev().find_map(times);
-        worst.or((self.played > 0).then_some((Outcome::Fine, self.played)))
+    /// Returns the worst outcome of any trial, or `None` if no trial completed.
+    pub(crate) fn outcome(&self) -> Option<Outcome> {
+        let worst_violation = Outcome::ALL.into_iter().rfind(|outcome| self.shows(*outcome));
+        if worst_violation.is_none() && self.completed > 0 {
+            return Some(Outcome::NoViolation);
+        }
+        worst_violation
+    }
+
+    /// Returns how many trials had the cell's `worst` outcome. Without a violation, all of them did.
+    fn trials_with(&self, worst: Outcome) -> u64 {
+        let broken = self.broken.iter().filter(|broken| worst.is_shown_by(broken.rule));
+        broken.map(|broken| broken.trials).max().unwrap_or(self.completed)
     }
 
     /// Returns whether any trial had `outcome`, even if it also had a worse one.
@@ -101,9 +126,9 @@ impl Cell {
         self.broken.iter().any(|broken| outcome.is_shown_by(broken.rule))
     }
 
-    /// How long nobody had the lock although somebody waited, if that is worth showing.
+    /// Returns the median time that the lock had no holder while a client waited, unless it is too short to show.
     pub(crate) fn outage(&self) -> Option<Duration> {
-        median(&self.outages_ms).filter(|outage| *outage >= WORTH_TELLING)
+        median(&self.outages_ms).filter(|outage| *outage >= MIN_OUTAGE_SHOWN)
     }
 
     /// Returns the [mark](Outcome::mark) of its outcome, or the [`NOTATION`] for its absence.
@@ -111,41 +136,42 @@ impl Cell {
         if self.not_applicable.is_some() {
             return if self.is_untested() { "?" } else { "–" }.to_owned();
         }
-        let Some((outcome, times)) = self.outcome() else { return "!".to_owned() };
+        let Some(outcome) = self.outcome() else { return "!".to_owned() };
         let mut mark = outcome.mark().to_owned();
-        if times < self.played {
+        if self.trials_with(outcome) < self.completed {
             mark.push('*');
         }
-        if !self.troubles.is_empty() {
+        if !self.errors.is_empty() {
             mark.push('!');
         }
         mark
     }
 
-    /// What happened, in a few words.
-    pub(crate) fn says(&self) -> String {
+    /// Describes the outcome in a few words.
+    pub(crate) fn describe(&self) -> String {
         if self.is_untested() {
             return "not tested".to_owned();
         }
         if self.not_applicable.is_some() {
             return "cannot occur".to_owned();
         }
-        let Some((outcome, times)) = self.outcome() else { return "incomplete".to_owned() };
-        let mut says = outcome.says().0.to_owned();
-        if times < self.played {
-            says += &format!(" ({times}/{})", self.played);
+        let Some(outcome) = self.outcome() else { return "incomplete".to_owned() };
+        let mut text = outcome.name().to_owned();
+        let trials = self.trials_with(outcome);
+        if trials < self.completed {
+            text += &format!(" ({trials}/{})", self.completed);
         }
         if let Some(outage) = self.outage() {
-            says += &format!(" {:.1} s", outage.as_secs_f64());
+            text += &format!(" {:.1} s", outage.as_secs_f64());
         }
-        if !self.troubles.is_empty() {
-            says += ", incomplete";
+        if !self.errors.is_empty() {
+            text += ", incomplete";
         }
-        says
+        text
     }
 }
 
-/// Of an even number, the longer of the two in the middle.
+/// Returns the median, which for an even count is the greater of the two middle values.
 pub(crate) fn median(millis: &[f64]) -> Option<Duration> {
     let mut sorted = millis.to_vec();
     sorted.sort_unstable_by(f64::total_cmp);

@@ -1,21 +1,22 @@
+//! The results of a run, as `--json` saves them.
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::Played;
+use crate::error::TrialResult;
 use crate::explore::Exploration;
 use crate::profile::Profile;
 use crate::trial_log::{Line, abridged};
-use crate::{Rule, Trouble, Verdict};
+use crate::{Rule, TrialError, Verdict};
 
-/// What a run has shown.
+/// The results of a run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Report {
     /// The seed of the random numbers.
     pub(crate) seed: u64,
-    /// How often each scenario was played on each deployment.
+    /// The number of trials per scenario and deployment.
     pub(crate) trials: u64,
-    /// How long a lock outlived a holder of which nothing was heard.
+    /// The TTL of the leases, unless a scenario needed a longer one.
     pub(crate) ttl_ms: u64,
     /// The timing of the scenarios.
     #[serde(default)]
@@ -35,27 +36,28 @@ pub(crate) struct Report {
     pub(crate) cells: Vec<Cell>,
 }
 
-/// What one scenario did to one deployment.
+/// The results of one scenario on one deployment.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Cell {
     pub(crate) scenario: String,
     pub(crate) backend: String,
-    /// How many trials were played to their end.
-    pub(crate) played: u64,
-    /// Why the scenario makes no sense there.
+    /// The number of trials that completed.
+    #[serde(rename = "played")]
+    pub(crate) completed: u64,
+    /// Why the scenario does not apply to the deployment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) not_applicable: Option<String>,
-    /// What kept trials from their end.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) troubles: Vec<String>,
+    /// The error of each trial that did not complete.
+    #[serde(rename = "troubles", default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) errors: Vec<String>,
     /// The rules that were broken.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) broken: Vec<Broken>,
-    /// The longest time in which nobody had the lock although somebody waited, in each trial.
+    pub(crate) broken: Vec<BrokenRule>,
+    /// The [`Verdict::outage`] of each trial.
     pub(crate) outages_ms: Vec<f64>,
-    /// How long before the next grant the old holder knew, in each trial in which a lock was lost.
+    /// The [`Verdict::notice_ms`] of each trial in which a lock was lost.
     pub(crate) notices_ms: Vec<i64>,
-    /// What happened in one of the trials: in the one that broke most rules.
+    /// The abridged log of the trial that broke the most rules.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) example: Vec<Line>,
     #[serde(skip)]
@@ -64,27 +66,23 @@ pub(crate) struct Cell {
 
 /// A rule that was broken.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Broken {
+pub(crate) struct BrokenRule {
     pub(crate) rule: Rule,
-    /// In how many trials.
+    /// The number of trials that broke the rule.
     pub(crate) trials: u64,
-    /// For how long at most, where that says something.
+    /// The duration of the longest violation, or 0 if violations of this rule have no duration.
     pub(crate) longest_ms: u64,
 }
 
 impl Report {
-    /// The scenarios and deployments that were played, in their order.
-    pub(crate) fn rows_and_columns(&self) -> (Vec<&str>, Vec<&str>) {
-        let (mut rows, mut columns) = (Vec::new(), Vec::new());
-        for cell in &self.cells {
-            if !rows.contains(&cell.scenario.as_str()) {
-                rows.push(&cell.scenario);
-            }
-            if !columns.contains(&cell.backend.as_str()) {
-                columns.push(&cell.backend);
-            }
-        }
-        (rows, columns)
+    /// Returns the IDs of the scenarios that were run, in order.
+    pub(crate) fn scenarios(&self) -> Vec<&str> {
+        distinct(self.cells.iter().map(|cell| cell.scenario.as_str()))
+    }
+
+    /// Returns the names of the deployments that were tested, in order.
+    pub(crate) fn deployments(&self) -> Vec<&str> {
+        distinct(self.cells.iter().map(|cell| cell.backend.as_str()))
     }
 
     /// Adds the results of an exploration, or of a run with the default timing.
@@ -117,37 +115,54 @@ impl Cell {
         self.not_applicable.is_some() && (has_every_fault || is_reboot)
     }
 
-    /// Adds a trial.
-    pub(crate) fn adds(&mut self, outcome: Played<(Verdict, Vec<Line>)>) {
+    /// Adds the result of a trial.
+    pub(crate) fn add_trial(&mut self, outcome: TrialResult<(Verdict, Vec<Line>)>) {
         let (verdict, lines) = match outcome {
-            Ok(verdict) => verdict,
-            Err(Trouble::NotApplicable(reason)) => {
+            Ok(completed) => completed,
+            Err(TrialError::NotApplicable(reason)) => {
                 self.not_applicable = Some(reason.to_owned());
                 return;
             }
-            Err(trouble) => return self.troubles.push(trouble.to_string()),
+            Err(error) => {
+                self.errors.push(error.to_string());
+                return;
+            }
         };
-        self.played += 1;
+        self.completed += 1;
+        // Round to 0.1 ms.
         self.outages_ms.push((verdict.outage.as_secs_f64() * 1e4).round() / 10.0);
         self.notices_ms.extend(verdict.notice_ms);
+
         let broken = verdict.broken();
         if self.example.is_empty() || broken.len() > self.broken_in_example {
             let longest = verdict.findings.iter().max_by_key(|finding| finding.duration);
             self.example = abridged(lines, longest.map_or(&[], |finding| &finding.evidence));
             self.broken_in_example = broken.len();
         }
+
         for (rule, longest) in broken {
             let longest_ms = u64::try_from(longest.as_millis()).unwrap_or(u64::MAX);
-            match self.broken.iter_mut().find(|broken| broken.rule == rule) {
-                Some(broken) => {
-                    broken.trials += 1;
-                    broken.longest_ms = broken.longest_ms.max(longest_ms);
+            match self.broken.iter_mut().find(|entry| entry.rule == rule) {
+                Some(entry) => {
+                    entry.trials += 1;
+                    entry.longest_ms = entry.longest_ms.max(longest_ms);
                 }
-                None => self.broken.push(Broken { rule, trials: 1, longest_ms }),
+                None => self.broken.push(BrokenRule { rule, trials: 1, longest_ms }),
             }
         }
         self.broken.sort_by_key(|broken| broken.rule);
     }
+}
+
+/// Returns the first occurrence of each name.
+fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut distinct = Vec::new();
+    for name in names {
+        if !distinct.contains(&name) {
+            distinct.push(name);
+        }
+    }
+    distinct
 }
 
 #[cfg(test)]
@@ -156,8 +171,8 @@ impl Report {
         std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
     }
 
-    /// What the project's pages show.
-    #[allow(clippy::unwrap_used, reason = "a test that fails")]
+    /// Returns the results that are published in the docs.
+    #[allow(clippy::unwrap_used, reason = "a panic fails the test")]
     pub(crate) fn published() -> Self {
         let read = |file| serde_json::from_slice::<Self>(&std::fs::read(Self::project().join(file)).unwrap()).unwrap();
         let mut report = read("docs/comparison.json");

@@ -33,10 +33,10 @@ async fn contradictions(report: &Report) -> Vec<String> {
             found.push(format!("{} broke a guarantee inside its assumptions", deployment.name));
         }
         for (requirement, covered) in REQUIREMENTS {
-            let violation =
+            let find_violation =
                 if requirement.starts_with("exclusion:") { Report::two_holders } else { Report::fencing_failure };
             let mut covered = covered.iter().filter(|faults| !is_documented_exception(deployment, requirement, faults));
-            if let Some(timeline) = covered.find_map(|faults| violation(report, deployment.name, *faults))
+            if let Some(timeline) = covered.find_map(|faults| find_violation(report, deployment.name, *faults))
                 && is_accepted(deployment, requirement).await
             {
                 found.push(format!("{requirement} is accepted despite {timeline}"));
@@ -48,10 +48,11 @@ async fn contradictions(report: &Report) -> Vec<String> {
 
 /// The definition of `exclusion:failover` names etcd's paused leader as a fault that it does not cover.
 fn is_documented_exception(deployment: &Deployment, requirement: &str, faults: &FaultGroup) -> bool {
-    (deployment.name, requirement, faults.name) == ("etcd", "exclusion:failover", PAUSED_LEADER.name)
+    deployment.name == "etcd" && requirement == "exclusion:failover" && faults.name == PAUSED_LEADER.name
 }
 
-/// Starts the deployment's servers only if its URL does not already rule the requirement out.
+/// Returns whether a client of `deployment` accepts `requirement`. Starts the servers only if the URL alone does not
+/// rule the requirement out.
 async fn is_accepted(deployment: &Deployment, requirement: &str) -> bool {
     let config = |url: &str| {
         let delay = if deployment.has_takeover_delay() { "30s" } else { "0s" };

@@ -44,9 +44,11 @@ impl fmt::Display for Finding {
         if !self.duration.is_zero() {
             write!(f, ", for {:?}", self.duration)?;
         }
-        self.evidence
-            .iter()
-            .try_for_each(|line| write!(f, "\n    {}", serde_json::to_string(line).map_err(|_| fmt::Error)?))
+        for line in &self.evidence {
+            let json = serde_json::to_string(line).map_err(|_| fmt::Error)?;
+            write!(f, "\n    {json}")?;
+        }
+        Ok(())
     }
 }
 

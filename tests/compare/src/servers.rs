@@ -1,3 +1,4 @@
+//! The interface through which faults are injected into any deployment.
 use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -7,7 +8,7 @@ use lock_core::async_trait;
 use lock_lab::{Data, Probe, Server};
 
 use crate::TTL;
-use crate::error::{Played, Trouble};
+use crate::error::{TrialError, TrialResult};
 
 /// The servers of a deployment and the faults that they support. Servers are indexed from 0.
 #[async_trait]
@@ -88,47 +89,47 @@ pub trait Servers: Debug + Send + Sync {
     }
 
     /// Steps a server's wall clock forward.
-    async fn set_clock_forward(&self, server: usize, by: Duration) -> Played {
+    async fn set_clock_forward(&self, server: usize, by: Duration) -> TrialResult {
         self.set_clock_offset(server, by.as_secs().cast_signed())
     }
 
     /// Sets how many seconds a server's wall clock is ahead of the real time.
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
         let _ = (server, seconds);
-        Err(Trouble::NotApplicable("its locks do not expire by the wall clock"))
+        Err(TrialError::NotApplicable("its locks do not expire by the wall clock"))
     }
 
     /// Starts or ends a partition between a server and the others, while clients still reach it. With a primary and
     /// replicas, only replication is affected.
-    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> TrialResult {
         let _ = (server, is_partitioned);
-        Err(Trouble::NotApplicable("its servers do not replicate"))
+        Err(TrialError::NotApplicable("its servers do not replicate"))
     }
 
     /// Makes a server that has restarted a primary again, if it does not store its role.
-    async fn restore_primary(&self, server: usize) -> Played {
+    async fn restore_primary(&self, server: usize) -> TrialResult {
         let _ = server;
         Ok(())
     }
 
     /// Moves the slots of one shard's locks to the next shard, and leaves them migrating for `time`. After an error, no
     /// slot has changed.
-    async fn migrate_slots(&self, time: Duration) -> Played {
+    async fn migrate_slots(&self, time: Duration) -> TrialResult {
         let _ = time;
-        Err(Trouble::NotApplicable("it has no slots"))
+        Err(TrialError::NotApplicable("it has no slots"))
     }
 
     /// Stops asynchronous replication, so that the primary acknowledges writes that its replicas do not receive.
     /// Returns `false` if the deployment has no asynchronous replication.
-    async fn stop_replication(&self) -> Played<bool> {
+    async fn stop_replication(&self) -> TrialResult<bool> {
         Ok(false)
     }
 
     /// Kills the leader so that another server takes over. Returns the addresses that clients must use from now on, if
     /// they changed.
-    async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+    async fn fail_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         if self.leader_says().is_none() {
-            return Err(Trouble::NotApplicable("it has no replica to promote"));
+            return Err(TrialError::NotApplicable("it has no replica to promote"));
         }
         self.kill(self.leader().await?)?;
         Ok(None)
@@ -136,31 +137,31 @@ pub trait Servers: Debug + Send + Sync {
 
     /// Promotes another server while the leader keeps running. Returns the addresses that clients must use from now on,
     /// if they changed.
-    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        Err(Trouble::NotApplicable("it has no replica to promote"))
+    async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
+        Err(TrialError::NotApplicable("it has no replica to promote"))
     }
 
     /// Returns the index of the leader, waiting for an election to finish. Returns 0 if the deployment has no elected
     /// leader.
-    async fn leader(&self) -> Played<usize> {
+    async fn leader(&self) -> TrialResult<usize> {
         let Some(probe) = self.leader_says() else { return Ok(0) };
         Ok(wait_for_leader(self.all(), &probe).await)
     }
 
     /// Returns the server that an election replaces if it is unresponsive, or `None` if there are no elections.
-    async fn elected_leader(&self) -> Played<Option<usize>> {
+    async fn elected_leader(&self) -> TrialResult<Option<usize>> {
         if self.replaces_leader() { self.leader().await.map(Some) } else { Ok(None) }
     }
 
     /// Returns a majority of the servers that take part in granting a lock, starting with the leader.
-    async fn majority(&self) -> Played<Vec<usize>> {
+    async fn majority(&self) -> TrialResult<Vec<usize>> {
         let leader = self.leader().await?;
         let servers = self.granting_servers().max(1);
-        Ok((0..=servers / 2).map(|place| (leader + place) % servers).collect())
+        Ok((0..=servers / 2).map(|offset| (leader + offset) % servers).collect())
     }
 
     /// Makes the servers write the data to disk that they keep only in memory.
-    async fn save(&self) -> Played {
+    async fn save(&self) -> TrialResult {
         Ok(())
     }
 
@@ -170,16 +171,23 @@ pub trait Servers: Debug + Send + Sync {
     }
 
     /// Kills a server.
-    fn kill(&self, server: usize) -> Played {
-        let server = self.all().get(server).ok_or(Trouble::NotApplicable("it has no server"))?;
+    fn kill(&self, server: usize) -> TrialResult {
+        let server = self.all().get(server).ok_or(TrialError::NotApplicable("it has no server"))?;
         Ok(server.kill()?)
     }
 
     /// Restarts servers, keeping their data on disk.
-    async fn restart(&self, servers: &[usize]) -> Played {
+    async fn restart(&self, servers: &[usize]) -> TrialResult {
         let starting = servers.iter().map(|server| self.all()[*server].restart(Data::Kept));
         futures_util::future::try_join_all(starting).await?;
         Ok(())
+    }
+}
+
+impl dyn Servers + '_ {
+    /// Returns whether the servers elect a leader among themselves, as etcd and ZooKeeper do.
+    pub(crate) fn is_consensus_group(&self) -> bool {
+        self.leader_says().is_some()
     }
 }
 
@@ -195,7 +203,7 @@ pub(crate) async fn wait_for_leader(servers: &[Server], probe: &Probe) -> usize 
     }
 }
 
-/// The name of the server with this number, for people, who count from 1.
-pub(crate) fn called(server: usize) -> String {
+/// Returns the name of the server at this index in logs and reports, which count from 1.
+pub(crate) fn server_name(server: usize) -> String {
     format!("server {}", server + 1)
 }

@@ -1,4 +1,5 @@
-//! The results on one screen: a row for each deployment, with its grades and its costs.
+//! Computes the summary: a row for each deployment, with its grades and its costs. `markdown.rs`,
+//! `page/summary_html.rs` and `page/summary_svg.rs` render the rows.
 use std::time::Duration;
 
 use crate::deployments::{Label, deployment, label};
@@ -16,9 +17,13 @@ pub(crate) const STAR: &str = "★";
 pub(crate) const STAR_MEANING: &str =
     "guarantees one holder across a failover and a clock jump, and survived both and clock skew";
 
+/// The scenarios that measure the first two costs.
+const HOLDER_CRASH: &str = "S4";
+const SERVER_CRASH: &str = "S14";
+
 const NOT_MEASURED: &str = "–";
 
-/// Results that an older release saved lack these.
+/// The scenarios that a summary does not require, because results saved by an older release lack them.
 const OPTIONAL_SCENARIOS: [&str; 8] = ["S13", "S14", "S20", "S21", "S22", "S23", "S24", "S25"];
 
 #[derive(Debug)]
@@ -28,21 +33,21 @@ pub(crate) struct Row<'a> {
     /// What a user has to configure.
     pub(crate) settings: String,
     pub(crate) is_featured: bool,
-    /// Whether it has earned the [`STAR`].
+    /// Whether the deployment meets the conditions in [`STAR_MEANING`].
     pub(crate) is_robust: bool,
     pub(crate) assessments: [Assessment; FAULT_GROUPS.len()],
     pub(crate) costs: [String; COST_HEADINGS.len()],
 }
 
 impl Report {
-    /// Returns nothing for a run of selected scenarios.
+    /// Returns the rows, or none if the run left out a required scenario.
     pub(crate) fn summary(&self) -> Vec<Row<'_>> {
-        let (scenarios, deployments) = self.rows_and_columns();
+        let scenarios = self.scenarios();
         let mut required = SCENARIOS.iter().filter(|scenario| !OPTIONAL_SCENARIOS.contains(&scenario.id));
         if !required.all(|scenario| scenarios.contains(&scenario.id)) {
             return Vec::new();
         }
-        deployments.into_iter().map(|name| self.row(name)).collect()
+        self.deployments().into_iter().map(|name| self.row(name)).collect()
     }
 
     fn row<'a>(&self, name: &'a str) -> Row<'a> {
@@ -58,26 +63,28 @@ impl Report {
                 && label.is_some_and(declares_safe_failover)
                 && !self.has_bugs(name),
             assessments: FAULT_GROUPS.map(|faults| self.assess(name, faults)),
-            costs: [self.wait("S4", name), self.wait("S14", name), throughput],
+            costs: [self.wait(HOLDER_CRASH, name), self.wait(SERVER_CRASH, name), throughput],
         }
     }
 
     /// Returns the time until the next grant in a scenario: in seconds with the default timing, and otherwise in TTLs.
     fn wait(&self, scenario: &str, deployment: &str) -> String {
         let at_defaults = if self.profile == Profile::Defaults { &self.cells } else { &self.cells_at_defaults };
-        let time = |cells: &[Cell]| {
+        let median_wait = |cells: &[Cell]| {
             let cell = cells.iter().find(|cell| cell.scenario == scenario && cell.backend == deployment)?;
             median(&cell.outages_ms)
         };
-        match (time(at_defaults), time(&self.cells)) {
-            (Some(time), _) if time < Duration::from_secs(10) => format!("{:.1} s", time.as_secs_f64()),
-            (Some(time), _) => format!("{:.0} s", time.as_secs_f64()),
-            (None, Some(time)) => format!("{:.1} TTL", time.div_duration_f64(Duration::from_millis(self.ttl_ms))),
-            (None, None) => NOT_MEASURED.to_owned(),
+        if let Some(wait) = median_wait(at_defaults) {
+            let seconds = wait.as_secs_f64();
+            return if wait < Duration::from_secs(10) { format!("{seconds:.1} s") } else { format!("{seconds:.0} s") };
+        }
+        match median_wait(&self.cells) {
+            Some(wait) => format!("{:.1} TTL", wait.div_duration_f64(Duration::from_millis(self.ttl_ms))),
+            None => NOT_MEASURED.to_owned(),
         }
     }
 
-    /// Returns what a reader of these `rows` has to know, including why each untested cell is.
+    /// Returns the footnotes for `rows`, including the reason for each untested cell.
     pub(crate) fn notes(&self, rows: &[Row<'_>]) -> Vec<String> {
         let mut notes = vec![
             "A fence is a resource that checks fencing tokens. Where a restore defeats it, raise token_offset."
@@ -111,14 +118,18 @@ impl Report {
     }
 }
 
-/// MySQL survives the scenarios with a semi-synchronous replica, but that can still lose what it has acknowledged.
+/// Returns whether the backend guarantees a safe failover. Passing the scenarios is not enough: MySQL passes them with
+/// a semi-synchronous replica, which can still lose writes that it has acknowledged.
 fn declares_safe_failover(label: Label) -> bool {
     schemes().builder(label.url).is_ok_and(|client| client.capabilities().is_failover_safe)
 }
 
 /// Returns the URL options, the client's option and the servers' settings of a deployment.
 fn settings(name: &str, label: Label) -> String {
-    let mut parts = Vec::from_iter(label.url.find('?').map(|query| &label.url[query..]));
+    let mut parts = Vec::new();
+    if let Some(query_start) = label.url.find('?') {
+        parts.push(&label.url[query_start..]);
+    }
     if deployment(name).is_some_and(|deployment| deployment.has_takeover_delay()) {
         parts.push("takeover_delay=30s");
     }
@@ -130,11 +141,10 @@ fn settings(name: &str, label: Label) -> String {
 
 /// Keeps two significant digits, and separates the thousands.
 fn rounded(number: u64) -> String {
-    let unit = 10_u64.pow(number.checked_ilog10().unwrap_or(0).saturating_sub(1));
-    match (number + unit / 2) / unit * unit {
-        rounded @ ..1000 => rounded.to_string(),
-        rounded => format!("{},{:03}", rounded / 1000, rounded % 1000),
-    }
+    let digits = number.checked_ilog10().unwrap_or(0) + 1;
+    let unit = 10_u64.pow(digits.saturating_sub(2));
+    let rounded = (number + unit / 2) / unit * unit;
+    if rounded < 1000 { rounded.to_string() } else { format!("{},{:03}", rounded / 1000, rounded % 1000) }
 }
 
 #[cfg(test)]
@@ -162,7 +172,7 @@ mod tests {
             assert!(label(deployment.name).is_some(), "{} has no label", deployment.name);
             for scenario in SCENARIOS {
                 let cell = report.cell(scenario.id, deployment.name).unwrap();
-                assert!(cell.played == report.trials || cell.not_applicable.is_some(), "{}", cell.name());
+                assert!(cell.completed == report.trials || cell.not_applicable.is_some(), "{}", cell.name());
             }
             let explorations = report.explorations.iter().filter(|found| found.backend == deployment.name);
             let seconds = explorations.map(|found| found.seconds).fold(0.0, f64::max);

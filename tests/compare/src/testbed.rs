@@ -1,4 +1,4 @@
-use std::net::SocketAddr;
+//! The environment in which a scenario runs.
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,27 +9,26 @@ use lock_conformance::{Hold, Probe};
 use lock_core::internal::lock;
 use lock_core::{Clock, LockClient, LockName};
 use lock_lab::{Relay, WallClocks};
-use tokio::process::Child;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::backup::Backup;
-use crate::child::{Order, Part};
-use crate::error::{Played, Trouble};
+use crate::child::protocol::{Role, WorkerCommand};
+use crate::error::{TrialError, TrialResult};
 use crate::network::Network;
-use crate::servers::{Servers, called};
-use crate::trial_log::{Fault, Line, Setting, TrialLog, history};
-use crate::worker_handle::{Worker, start_resource};
+use crate::servers::{Servers, server_name};
+use crate::trial_log::{Fault, Line, TrialLog, TrialParameters, history, worker_of};
+use crate::worker_handle::{ResourceProcess, Worker, start_resource};
 
-/// How often the service is asked who holds the lock.
-const LOOKS_EVERY: Duration = Duration::from_millis(50);
+/// How often the observer inspects the lock.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long the workers may take to give everything back at the end.
-const CLOSING: Duration = Duration::from_secs(5);
+/// How long the workers may take to release their locks at the end of a trial.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The environment of a trial: the servers, the protected resource and an observer that polls the lock.
 #[derive(Debug)]
-pub struct Stage {
+pub struct Testbed {
     servers: Box<dyn Servers>,
     names: Vec<LockName>,
     ttl: Duration,
@@ -37,67 +36,70 @@ pub struct Stage {
     url_suffix: String,
     log: TrialLog,
     rng: Mutex<Rng>,
-    resource: (Child, SocketAddr),
+    resource: ResourceProcess,
     workers: Mutex<Vec<Arc<Worker>>>,
     observer: Network,
     observing: AbortHandle,
 }
 
-impl Stage {
-    /// Completes `setting` with what depends on the backend, and logs it.
+impl Testbed {
+    /// Completes `parameters` with what depends on the backend, and logs it.
     pub(crate) async fn new(
         servers: Box<dyn Servers>,
-        mut setting: Setting,
+        mut parameters: TrialParameters,
         lock_count: usize,
         ttl: Duration,
         url_suffix: String,
         client: fn(&str) -> lock_core::Result<LockClient>,
-    ) -> Played<Self> {
+    ) -> TrialResult<Self> {
         let log = TrialLog::default();
         let resource = start_resource(&log).await?;
-        let names: Vec<LockName> =
-            (0..lock_count).map(|number| format!("account/{number}").parse().expect("it is short and plain")).collect();
+        let names: Vec<LockName> = (0..lock_count)
+            .map(|number| format!("account/{number}").parse().expect("the lock name is valid"))
+            .collect();
         let observer = Network::new("the observer's network".to_owned(), &servers.addresses(), &log).await?;
         let locks = client(&(servers.url(&observer.addresses()) + &url_suffix)).map_err(std::io::Error::other)?;
-        let rng = Mutex::new(Rng::with_seed(setting.seed));
+        let rng = Mutex::new(Rng::with_seed(parameters.seed));
+
         // A successor keeps its grant during a takeover delay, before it reports it.
         let delay = locks.capabilities().takeover_delay().unwrap_or_default();
-        setting.longest_life_ms =
+        parameters.longest_life_ms =
             (locks.capabilities().longest_life(ttl) + delay).as_millis().try_into().unwrap_or(u64::MAX);
-        log.tell(Line::Trial(setting));
+        log.record(Line::Trial(parameters));
+
         let observing = tokio::spawn(observe(locks, names[0].clone(), log.clone())).abort_handle();
         Ok(Self { servers, names, ttl, url_suffix, log, rng, resource, workers: Mutex::default(), observer, observing })
     }
 
     /// Starts `COUNT` worker processes and waits until they are ready to acquire locks.
-    pub async fn workers<const COUNT: usize>(&self) -> Played<[Arc<Worker>; COUNT]> {
+    pub async fn workers<const COUNT: usize>(&self) -> TrialResult<[Arc<Worker>; COUNT]> {
         let mut workers = Vec::with_capacity(COUNT);
         for _ in 0..COUNT {
             workers.push(self.spawn_worker(&[]).await?);
         }
-        try_join_all(workers.iter().map(|worker| worker.does(Order::WarmUp))).await?;
+        try_join_all(workers.iter().map(|worker| worker.run(WorkerCommand::WarmUp))).await?;
         Ok(workers.try_into().expect("COUNT workers were started"))
     }
 
     /// Starts a worker process with these environment variables. It has not connected to a server yet.
-    pub(crate) async fn spawn_worker(&self, variables: &[(&str, PathBuf)]) -> Played<Arc<Worker>> {
+    pub(crate) async fn spawn_worker(&self, variables: &[(&str, PathBuf)]) -> TrialResult<Arc<Worker>> {
         let number = u32::try_from(lock(&self.workers).len() + 1).expect("the worker count fits in a u32");
         let mut network =
             Network::new(format!("worker {number}'s network"), &self.servers.addresses(), &self.log).await?;
         if self.servers.is_record_store() {
             network = network.for_record_store().await?;
         }
-        let to_resource = Relay::to(self.resource.1).await?;
+        let to_resource = Relay::to(self.resource.address).await?;
         let url = self.servers.url(&network.addresses()) + &self.url_suffix;
-        let part = Part::Worker { number, url, resource: to_resource.address(), ttl: self.ttl };
-        let worker = Worker::new(number, &part, variables, self.names.clone(), (network, to_resource), &self.log)?;
+        let role = Role::Worker { number, url, resource: to_resource.address(), ttl: self.ttl };
+        let worker = Worker::new(number, &role, variables, self.names.clone(), network, to_resource, &self.log)?;
         let worker = Arc::new(worker);
         lock(&self.workers).push(Arc::clone(&worker));
         Ok(worker)
     }
 
     /// Sets how many seconds the workers that use `clock` are ahead of the real time.
-    pub(crate) fn set_worker_clock(&self, clock: &WallClocks, seconds: i64) -> Played {
+    pub(crate) fn set_worker_clock(&self, clock: &WallClocks, seconds: i64) -> TrialResult {
         clock.set_offset(0, seconds)?;
         self.log.fault("the clock of a client's host", clock_state(seconds));
         Ok(())
@@ -107,7 +109,7 @@ impl Stage {
     pub(crate) fn last_hold(&self, worker: &Worker) -> Option<Hold> {
         let history = history(&self.log.lines());
         let holds = history.holds_by_lock().remove(&self.names[0])?;
-        holds.into_iter().rfind(|hold| hold.op >> u32::BITS == u64::from(worker.number()))
+        holds.into_iter().rfind(|hold| worker_of(hold.op) == worker.number())
     }
 
     pub(crate) fn servers(&self) -> &dyn Servers {
@@ -125,14 +127,14 @@ impl Stage {
     }
 
     /// Sleeps for `time`.
-    pub async fn passes(&self, time: Duration) {
+    pub async fn sleep(&self, time: Duration) {
         sleep(time).await;
     }
 
     /// Sleeps for a random duration of at most `longest`.
-    pub async fn passes_up_to(&self, longest: Duration) {
-        let part = lock(&self.rng).f64();
-        sleep(longest.mul_f64(part)).await;
+    pub async fn sleep_up_to(&self, longest: Duration) {
+        let fraction = lock(&self.rng).f64();
+        sleep(longest.mul_f64(fraction)).await;
     }
 
     /// Returns the number of servers that take part in granting a lock.
@@ -141,76 +143,82 @@ impl Stage {
     }
 
     /// Returns the index of the leader, or 0 if the deployment has no elected leader.
-    pub async fn leader(&self) -> Played<usize> {
+    pub async fn leader(&self) -> TrialResult<usize> {
         self.servers.leader().await
     }
 
     /// Kills a server.
-    pub fn kills_server(&self, server: usize) -> Played {
-        self.log.fault(called(server), "is killed");
+    pub fn kill_server(&self, server: usize) -> TrialResult {
+        self.log.fault(server_name(server), "is killed");
         self.servers.kill(server)
     }
 
     /// Kills the servers that store locks, and returns their indexes.
-    pub(crate) fn kill_all_servers(&self) -> Played<Vec<usize>> {
+    pub(crate) fn kill_all_servers(&self) -> TrialResult<Vec<usize>> {
         if self.servers.all().is_empty() {
-            return Err(Trouble::NotApplicable("the host would have to reboot, which also ends every holder"));
+            return Err(TrialError::NotApplicable("the host would have to reboot, which also ends every holder"));
         }
-        (0..self.servers.data_servers()).map(|server| self.kills_server(server).map(|()| server)).collect()
+        let indexes = Vec::from_iter(0..self.servers.data_servers());
+        for server in &indexes {
+            self.kill_server(*server)?;
+        }
+        Ok(indexes)
     }
 
-    pub(crate) fn pause_server(&self, server: usize) -> Played {
+    pub(crate) fn pause_server(&self, server: usize) -> TrialResult {
         self.servers.all()[server].stop()?;
-        self.log.fault(called(server), "is paused");
+        self.log.fault(server_name(server), "is paused");
         Ok(())
     }
 
-    pub(crate) fn resume_server(&self, server: usize) -> Played {
-        self.log.fault(called(server), Fault::WORKS);
+    pub(crate) fn resume_server(&self, server: usize) -> TrialResult {
+        self.log.fault(server_name(server), Fault::WORKS);
         Ok(self.servers.all()[server].continue_()?)
     }
 
     /// Restarts a leader that was killed, unless the deployment replaces it by itself.
-    pub(crate) async fn recover_from_crash(&self, leader: usize) -> Played {
+    pub(crate) async fn recover_from_crash(&self, leader: usize) -> TrialResult {
         if !self.servers.replaces_leader() {
-            self.restarts_servers(&[leader]).await?;
-        } else if self.servers.leader_says().is_none() {
-            // It is restarted after the failover, because the new primary may need a replica.
+            self.restart_servers(&[leader]).await?;
+        } else if !self.servers.is_consensus_group() {
+            // `fail_over` restarts the old primary afterwards, because the new primary may need a replica.
             self.servers.fail_over().await?;
-            self.log.fault(called(leader), Fault::WORKS);
+            self.log.fault(server_name(leader), Fault::WORKS);
         }
         Ok(())
     }
 
     /// Restarts servers, keeping their data on disk.
-    pub async fn restarts_servers(&self, servers: &[usize]) -> Played {
+    pub async fn restart_servers(&self, servers: &[usize]) -> TrialResult {
         self.servers.restart(servers).await?;
-        servers.iter().for_each(|server| self.log.fault(called(*server), Fault::WORKS));
+        for server in servers {
+            self.log.fault(server_name(*server), Fault::WORKS);
+        }
         Ok(())
     }
 
     /// Steps a server's wall clock forward.
-    pub async fn sets_clock_forward(&self, server: usize, by: Duration) -> Played {
+    pub async fn set_clock_forward(&self, server: usize, by: Duration) -> TrialResult {
         self.servers.set_clock_forward(server, by).await?;
-        self.log.fault(format!("the clock of {}", called(server)), format!("jumps forward by {} s", by.as_secs()));
+        self.log.fault(format!("the clock of {}", server_name(server)), format!("jumps forward by {} s", by.as_secs()));
         Ok(())
     }
 
     /// Sets how many seconds a server's wall clock is ahead of the real time.
-    pub(crate) fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+    pub(crate) fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
         self.servers.set_clock_offset(server, seconds)?;
-        self.log.fault(format!("the clock of {}", called(server)), clock_state(seconds));
+        self.log.fault(format!("the clock of {}", server_name(server)), clock_state(seconds));
         Ok(())
     }
 
-    pub(crate) async fn back_up(&self) -> Played<Backup> {
+    pub(crate) async fn back_up(&self) -> TrialResult<Backup> {
         self.log.fault("the service", "is backed up");
         let backup = Backup::create(self.servers()).await?;
         self.log.fault("the service", Fault::WORKS);
         Ok(backup)
     }
 
-    pub(crate) async fn restore(&self, backup: &Backup) -> Played {
+    pub(crate) async fn restore(&self, backup: &Backup) -> TrialResult {
         self.log.fault("the service", "is restored from the backup");
         backup.restore(self.servers()).await?;
         self.log.fault("the service", Fault::WORKS);
@@ -218,7 +226,7 @@ impl Stage {
     }
 
     /// Stops replication if it is asynchronous. Otherwise, does nothing.
-    pub async fn stops_replication(&self) -> Played {
+    pub async fn stop_replication(&self) -> TrialResult {
         if self.servers.stop_replication().await? {
             self.log.fault("replication", "stalls");
         }
@@ -226,22 +234,24 @@ impl Stage {
     }
 
     /// Kills the leader so that another server takes over, and redirects clients if necessary.
-    pub async fn fails_over(&self) -> Played {
+    pub async fn fail_over(&self) -> TrialResult {
         self.log.fault("the leader", "is killed");
-        if let Some(elsewhere) = self.servers.fail_over().await? {
+        if let Some(new_addresses) = self.servers.fail_over().await? {
             let workers = lock(&self.workers);
-            let networks = workers.iter().map(|worker| worker.network()).chain([&self.observer]);
-            networks.for_each(|network| network.leads_to(&elsewhere));
+            for worker in workers.iter() {
+                worker.network().redirect_to(&new_addresses);
+            }
+            self.observer.redirect_to(&new_addresses);
         }
         self.log.fault("the leader", "fails over to another server");
         Ok(())
     }
 
     /// Promotes another server while the leader keeps running. If the address changes, redirects only `follower`.
-    pub async fn hands_over(&self, follower: &Worker) -> Played {
-        if let Some(elsewhere) = self.servers.hand_over().await? {
-            follower.network().leads_to(&elsewhere);
-            self.observer.leads_to(&elsewhere);
+    pub async fn hand_over(&self, follower: &Worker) -> TrialResult {
+        if let Some(new_addresses) = self.servers.hand_over().await? {
+            follower.network().redirect_to(&new_addresses);
+            self.observer.redirect_to(&new_addresses);
         }
         self.log.fault("the leader", "fails over to another server");
         Ok(())
@@ -249,25 +259,25 @@ impl Stage {
 
     /// Partitions `holder` from the servers, if there are any. Otherwise it might be notified of a lost lock just
     /// before the next grant, which would hide that two clients can hold it.
-    pub fn partitions_during_recovery(&self, holder: &Worker) -> Played {
-        if self.servers.all().is_empty() { Ok(()) } else { holder.network().breaks() }
+    pub fn partition_during_recovery(&self, holder: &Worker) -> TrialResult {
+        if self.servers.all().is_empty() { Ok(()) } else { holder.network().partition() }
     }
 
-    /// Lets everybody give back what they have, and returns everything that has happened.
-    pub(crate) async fn ends(self) -> Vec<Line> {
+    /// Makes all workers release their locks, and returns the trial's log.
+    pub(crate) async fn finish(self) -> Vec<Line> {
         let workers = std::mem::take(&mut *lock(&self.workers));
         let closing = workers.iter().map(|worker| async {
-            worker.network().heals();
-            // Some are dead, and others may have nobody to give anything back to.
-            let _ = timeout(CLOSING, worker.does(Order::Close)).await;
+            worker.network().heal();
+            // This fails if the worker was killed or the servers are down.
+            let _ = timeout(CLOSE_TIMEOUT, worker.run(WorkerCommand::Close)).await;
         });
         join_all(closing).await;
-        sleep(2 * LOOKS_EVERY).await;
+        sleep(2 * POLL_INTERVAL).await;
         self.log.lines()
     }
 }
 
-impl Drop for Stage {
+impl Drop for Testbed {
     fn drop(&mut self) {
         self.observing.abort();
     }
@@ -281,15 +291,16 @@ fn clock_state(offset_seconds: i64) -> String {
     }
 }
 
-/// Notes whom the service shows as the lock's holder.
+/// Polls the service for the holder of the lock, and logs each response.
 async fn observe(locks: LockClient, name: LockName, log: TrialLog) {
-    let (clock, lock) = (Clock::system(), locks.lock(name.as_str()));
+    let clock = Clock::system();
+    let lock = locks.lock(name.as_str());
     loop {
         let sent = clock.now();
         if let Ok(holder) = lock.inspect().await {
             let seen = holder.map(|holder| holder.token).into_iter().collect();
-            log.tell(Probe::new(sent, clock.now(), name.clone(), seen));
+            log.record(Probe::new(sent, clock.now(), name.clone(), seen));
         }
-        sleep(LOOKS_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

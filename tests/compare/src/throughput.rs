@@ -1,10 +1,10 @@
 //! The throughput of a deployment without faults.
 use std::time::Duration;
 
-use lock_core::{Clock, Lock, Result};
+use lock_core::{Clock, Lock, LockClient, Result};
 use tokio::task::JoinSet;
 
-use crate::error::Played;
+use crate::error::TrialResult;
 use crate::{Deployment, TTL, client};
 
 /// The number of concurrent tasks. Each has its own lock.
@@ -16,17 +16,25 @@ const WARM_UP: Duration = Duration::from_secs(3);
 const SAMPLE: Duration = Duration::from_secs(1);
 
 /// Returns the acquire and release cycles per second of one client, as the median of three samples.
-pub(crate) async fn measure(deployment: &Deployment) -> Played<u64> {
+pub(crate) async fn measure(deployment: &Deployment) -> TrialResult<u64> {
     let servers = (deployment.start)().await?;
     let client = client(&(servers.direct_url() + &deployment.url_suffix(TTL))).map_err(std::io::Error::other)?;
-    let mut rates = Vec::new();
-    for time in [WARM_UP, SAMPLE, SAMPLE, SAMPLE] {
-        let locks = (0..TASKS).map(|task| client.lock(format!("throughput/{task}")).ttl(TTL));
-        let tasks = JoinSet::from_iter(locks.map(|lock| cycles_per_second(lock, time)));
-        rates.push(tasks.join_all().await.into_iter().sum::<Result<f64>>().map_err(std::io::Error::other)?);
+    total_rate(&client, WARM_UP).await?;
+    let mut rates = [0.0; 3];
+    for rate in &mut rates {
+        *rate = total_rate(&client, SAMPLE).await?;
     }
-    rates[1..].sort_by(f64::total_cmp);
-    Ok(rates[2] as u64)
+    rates.sort_by(f64::total_cmp);
+    let [_, median, _] = rates;
+    Ok(median as u64)
+}
+
+/// Runs all tasks for `time`, and returns the sum of their cycles per second.
+async fn total_rate(client: &LockClient, time: Duration) -> std::io::Result<f64> {
+    let locks = (0..TASKS).map(|task| client.lock(format!("throughput/{task}")).ttl(TTL));
+    let tasks = JoinSet::from_iter(locks.map(|lock| cycles_per_second(lock, time)));
+    let total: Result<f64> = tasks.join_all().await.into_iter().sum();
+    total.map_err(std::io::Error::other)
 }
 
 async fn cycles_per_second(lock: Lock, time: Duration) -> Result<f64> {

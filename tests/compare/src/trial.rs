@@ -5,15 +5,15 @@ use lock_core::{Error, ErrorKind, LockClient, Result};
 use tokio::time::timeout;
 
 use crate::deployments::TAKEOVER_DELAY;
-use crate::error::{Played, Trouble};
+use crate::error::{TrialError, TrialResult};
 use crate::profile::Profile;
 use crate::servers::Servers;
-use crate::testbed::Stage;
-use crate::trial_log::{Line, Setting};
+use crate::testbed::Testbed;
+use crate::trial_log::{Line, TrialParameters};
 use crate::{DEFAULT_TTL, Deployment, Scenario, TTL, Verdict, schemes};
 
 /// Longer than any scenario takes, unless it is stuck.
-const PATIENCE: Duration = Duration::from_secs(400);
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(400);
 
 /// One run of a scenario against a deployment.
 #[derive(Clone, Copy, Debug)]
@@ -33,37 +33,47 @@ impl Trial {
     ///
     /// # Errors
     ///
-    /// Returns [`Trouble::NotApplicable`] if the scenario does not apply to the deployment, or another [`Trouble`] if
-    /// the trial did not complete.
+    /// Returns [`TrialError::NotApplicable`] if the scenario does not apply to the deployment, or another
+    /// [`TrialError`] if the trial did not complete.
     ///
     /// # Cancel safety
     ///
     /// Dropping the future kills every process that the trial started.
-    pub async fn play(&self) -> Played<(Verdict, Vec<Line>)> {
-        self.run(Profile::Fast).await
+    pub async fn run(&self) -> TrialResult<(Verdict, Vec<Line>)> {
+        self.run_with_profile(Profile::Fast).await
     }
 
-    pub(crate) async fn run(&self, profile: Profile) -> Played<(Verdict, Vec<Line>)> {
-        timeout(PATIENCE, self.run_without_timeout(profile)).await.unwrap_or(Err(Trouble::Endless(PATIENCE)))
+    pub(crate) async fn run_with_profile(&self, profile: Profile) -> TrialResult<(Verdict, Vec<Line>)> {
+        timeout(TRIAL_TIMEOUT, self.run_without_timeout(profile))
+            .await
+            .unwrap_or(Err(TrialError::timed_out(TRIAL_TIMEOUT)))
     }
 
-    async fn run_without_timeout(&self, profile: Profile) -> Played<(Verdict, Vec<Line>)> {
+    async fn run_without_timeout(&self, profile: Profile) -> TrialResult<(Verdict, Vec<Line>)> {
         let servers = self.deployment.start_with(profile).await?;
         let ttl = if profile == Profile::Defaults { DEFAULT_TTL } else { self.ttl(&*servers)? };
-        let (scenario, backend) = (self.scenario.id.to_owned(), self.deployment.name.to_owned());
-        let setting = Setting { scenario, backend, seed: self.seed, longest_life_ms: 0 };
+        let parameters = TrialParameters {
+            scenario: self.scenario.id.to_owned(),
+            backend: self.deployment.name.to_owned(),
+            seed: self.seed,
+            // The testbed sets this from the backend's capabilities.
+            longest_life_ms: 0,
+        };
         let url_suffix = self.deployment.url_suffix(ttl);
-        let stage = Stage::new(servers, setting, self.scenario.locks, ttl, url_suffix, self.client).await?;
-        (self.scenario.play)(&stage).await?;
-        let lines = stage.ends().await;
+        let testbed = Testbed::new(servers, parameters, self.scenario.locks, ttl, url_suffix, self.client).await?;
+        (self.scenario.play)(&testbed).await?;
+        let lines = testbed.finish().await;
         Ok((Verdict::of(&lines), lines))
     }
 
-    /// Returns a TTL that outlasts the recovery of the servers, in the scenarios in which a lease has to.
-    fn ttl(&self, servers: &dyn Servers) -> Played<Duration> {
+    /// Returns the TTL for the fast profile. In some scenarios, a lease has to outlast the recovery of the servers.
+    fn ttl(&self, servers: &dyn Servers) -> TrialResult<Duration> {
         Ok(match self.scenario.id {
+            // The partitioned holder, which has many locks.
             "S5" if servers.is_record_store() => servers.failover_ttl(),
+            // The leader is replaced, or restarts with its clock set back.
             "S10" | "S11" | "S13" | "S20" | "S22" => servers.failover_ttl(),
+            // These scenarios fail if the holder's lease expires before the servers have recovered.
             "S9" | "S21" | "S24" | "S25" => {
                 let client = (self.client)(&servers.direct_url()).map_err(std::io::Error::other)?;
                 DEFAULT_TTL.min(client.capabilities().ttl_max)

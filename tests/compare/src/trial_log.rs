@@ -1,6 +1,6 @@
+//! The event log of a trial, and its stored format.
 use std::fmt;
 use std::io::{self, BufRead, Write};
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use lock_conformance::{History, Probe};
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub enum Line {
     /// The trial's parameters. This is the first line.
-    Trial(Setting),
+    Trial(TrialParameters),
     /// A read or write, as logged by the protected resource.
     Effect(Effect),
     /// A fault that was injected into, or cleared from, a server or a network.
@@ -25,7 +25,7 @@ pub enum Line {
 
 /// The parameters of a trial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Setting {
+pub struct TrialParameters {
     /// The scenario's identifier.
     pub scenario: String,
     /// The deployment's name.
@@ -48,7 +48,7 @@ pub struct Effect {
     /// The acquisition under which the request was made.
     pub op: u64,
     /// The operation and its result.
-    pub deed: Deed,
+    pub deed: Access,
 }
 
 /// When a resource checks fencing tokens. A check rejects any token lower than the highest one seen so far.
@@ -67,7 +67,7 @@ pub enum Fence {
 /// An operation at the protected resource, and its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Deed {
+pub enum Access {
     /// The counter was read and had this value.
     Read(u64),
     /// The counter was set to this value.
@@ -89,9 +89,11 @@ pub struct Fault {
     pub state: String,
 }
 
-/// All that happened in a trial, while it goes on. Clones write into the same one.
+/// The log of a running trial. Clones append to the same log.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct TrialLog(Arc<Mutex<Vec<Line>>>);
+pub(crate) struct TrialLog {
+    lines: Arc<Mutex<Vec<Line>>>,
+}
 
 impl Fence {
     /// All fencing modes, weakest first.
@@ -99,7 +101,7 @@ impl Fence {
 }
 
 impl Line {
-    /// Which lock it is about, if any.
+    /// Returns the lock that this line refers to, if any.
     fn lock(&self) -> Option<&LockName> {
         match self {
             Self::Effect(effect) => Some(&effect.name),
@@ -108,7 +110,7 @@ impl Line {
         }
     }
 
-    /// What the service said, if it is that.
+    /// Returns the observer's poll of the service, if this line is one.
     pub(crate) fn probe(&self) -> Option<&Probe> {
         match self {
             Self::Lock(lock_conformance::Line::Probe(probe)) => Some(probe),
@@ -121,22 +123,22 @@ impl Fault {
     /// The state of a healthy component.
     pub const WORKS: &'static str = "works";
 
-    /// The state of an operation, such as a failover, that is over.
+    /// The state of an operation, such as a failover, that has completed.
     pub(crate) const DONE: &'static str = "is done";
 }
 
 impl TrialLog {
-    pub(crate) fn tell(&self, line: impl Into<Line>) {
-        lock(&self.0).push(line.into());
+    pub(crate) fn record(&self, line: impl Into<Line>) {
+        lock(&self.lines).push(line.into());
     }
 
-    /// Something is in another state from now on.
-    pub(crate) fn fault(&self, of: impl Into<String>, state: impl Into<String>) {
-        self.tell(Line::Fault(Fault { at: Clock::system().now(), of: of.into(), state: state.into() }));
+    /// Records that `component` has just entered `state`.
+    pub(crate) fn fault(&self, component: impl Into<String>, state: impl Into<String>) {
+        self.record(Line::Fault(Fault { at: Clock::system().now(), of: component.into(), state: state.into() }));
     }
 
     pub(crate) fn lines(&self) -> Vec<Line> {
-        lock(&self.0).clone()
+        lock(&self.lines).clone()
     }
 }
 
@@ -146,7 +148,7 @@ impl<L: Into<lock_conformance::Line>> From<L> for Line {
     }
 }
 
-/// What happened to the locks.
+/// Returns the events of locks and worker processes among `lines`.
 pub(crate) fn history(lines: &[Line]) -> History {
     History::new(lines.iter().filter_map(|line| match line {
         Line::Lock(line) => Some(line.clone()),
@@ -154,17 +156,24 @@ pub(crate) fn history(lines: &[Line]) -> History {
     }))
 }
 
-/// The lines that tell the story of a trial: only one of many locks, and only the service's answers before and after
-/// a change. That lock is the one of the `evidence`, or else the first.
+/// Returns the worker that made the acquisition `op`. The worker's number is the upper half of that ID.
+pub(crate) fn worker_of(op: u64) -> u32 {
+    (op >> u32::BITS) as u32
+}
+
+/// Shortens a log for a timeline, which shows only one lock: that of the `evidence`, or else the first.
 pub(crate) fn abridged(mut lines: Vec<Line>, evidence: &[Line]) -> Vec<Line> {
     let name = evidence.iter().chain(&lines).find_map(Line::lock).cloned();
     lines.retain(|line| line.lock().is_none_or(|lock| Some(lock) == name.as_ref()));
-    let answers: Vec<_> = lines.iter().enumerate().filter_map(|(place, line)| Some((place, line.probe()?))).collect();
-    let tells = |three: &[(usize, &Probe)]| three[0].1.seen != three[1].1.seen || three[1].1.seen != three[2].1.seen;
-    let silent: Vec<_> = answers.windows(3).filter(|three| !tells(three)).map(|three| three[1].0).collect();
-    let mut place = 0..;
-    lines.retain(|_| place.next().is_none_or(|place| silent.binary_search(&place).is_err()));
-    lines
+    (0..lines.len()).filter(|index| !is_redundant_probe(&lines, *index)).map(|index| lines[index].clone()).collect()
+}
+
+/// Returns whether the line at `index` is a probe with the same result as the probes before and after it.
+fn is_redundant_probe(lines: &[Line], index: usize) -> bool {
+    let Some(probe) = lines[index].probe() else { return false };
+    let Some(previous) = lines[..index].iter().rev().find_map(Line::probe) else { return false };
+    let Some(next) = lines[index + 1..].iter().find_map(Line::probe) else { return false };
+    previous.seen == probe.seen && probe.seen == next.seen
 }
 
 /// Reads lines of JSON.
@@ -188,26 +197,5 @@ impl fmt::Display for Fence {
             Self::Writes => "fencing on writes only",
             Self::ReadsAndWrites => "fencing on reads and writes",
         })
-    }
-}
-
-/// What a process says, in a line on its standard output.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Said {
-    /// Where the resource is.
-    Listens(SocketAddr),
-    /// Something happened.
-    Told(Line),
-    /// The order with this number is done, or could not be.
-    Done(u64, Option<String>),
-}
-
-/// It has to be in the pipe, where it outlives this process, before anything else happens.
-pub(crate) fn say(said: &Said) {
-    let line = serde_json::to_string(said).expect("what is said is plain data") + "\n";
-    let mut output = std::io::stdout().lock();
-    if output.write_all(line.as_bytes()).and_then(|()| output.flush()).is_err() {
-        // Nobody listens any more.
-        std::process::exit(1);
     }
 }

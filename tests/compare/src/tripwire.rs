@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 /// receives it in hexadecimal.
 const OWNER_FIELD: [&[u8]; 2] = [b"\"owner", b"226f776e6572"];
 
+/// Holds the function that starts the fault, while the tripwire is armed.
 type Trigger = watch::Sender<Option<Box<dyn FnOnce() + Send + Sync>>>;
 
 pub(crate) struct Tripwire {
@@ -55,9 +56,14 @@ impl fmt::Debug for Tripwire {
 async fn accept(listener: TcpListener, server: SocketAddr, trigger: Trigger) {
     let mut connections = JoinSet::new();
     while let Ok((client, _)) = listener.accept().await {
+        // Remove the tasks of closed connections.
         while connections.try_join_next().is_some() {}
         connections.spawn(forward(client, server, trigger.clone()));
     }
+}
+
+fn has_owner_field(request: &[u8]) -> bool {
+    OWNER_FIELD.iter().any(|field| request.windows(field.len()).any(|bytes| bytes == *field))
 }
 
 async fn forward(mut client: TcpStream, server: SocketAddr, trigger: Trigger) -> io::Result<()> {
@@ -69,10 +75,18 @@ async fn forward(mut client: TcpStream, server: SocketAddr, trigger: Trigger) ->
     let requests = async {
         // The clients send a record in one piece.
         let mut buffer = vec![0; 1 << 16];
-        while let length @ 1.. = from_client.read(&mut buffer).await? {
+        loop {
+            let length = from_client.read(&mut buffer).await?;
+            if length == 0 {
+                break;
+            }
             let request = &buffer[..length];
-            if OWNER_FIELD.iter().any(|field| request.windows(field.len()).any(|bytes| bytes == *field)) {
-                trigger.send_modify(|armed| armed.take().into_iter().for_each(|fault| fault()));
+            if has_owner_field(request) {
+                trigger.send_modify(|armed| {
+                    if let Some(start_fault) = armed.take() {
+                        start_fault();
+                    }
+                });
             }
             to_server.write_all(request).await?;
         }

@@ -1,5 +1,6 @@
 //! The versions of the servers that a run uses.
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::Command;
 
 use lock_lab::{Program, ZOOKEEPER};
@@ -17,14 +18,21 @@ pub(crate) fn versions(deployments: &[Deployment]) -> BTreeMap<String, String> {
 
 fn version(program: Program) -> Option<String> {
     let path = program.find().ok()?;
-    let output = match std::env::var("LOCK_TEST_ZOOKEEPER_JARS") {
-        _ if program != ZOOKEEPER => Command::new(path).arg("--version").output(),
-        // The start script knows only the installed version.
-        Ok(jars) => Command::new("java")
-            .args(["-cp", &format!("{jars}/zookeeper.jar"), "org.apache.zookeeper.version.VersionInfoMain"])
-            .output(),
-        Err(_) => Command::new(path).arg("version").output(),
-    };
-    let output = String::from_utf8(output.ok()?.stdout).ok()?;
-    output.lines().find(|line| line.contains(|c: char| c.is_ascii_digit())).map(str::to_owned)
+    let output = version_command(program, &path).output().ok()?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    text.lines().find(|line| line.contains(|c: char| c.is_ascii_digit())).map(str::to_owned)
+}
+
+fn version_command(program: Program, path: &Path) -> Command {
+    // ZooKeeper's start script knows only the installed version.
+    if program == ZOOKEEPER
+        && let Ok(jars) = std::env::var("LOCK_TEST_ZOOKEEPER_JARS")
+    {
+        let mut java = Command::new("java");
+        java.args(["-cp", &format!("{jars}/zookeeper.jar"), "org.apache.zookeeper.version.VersionInfoMain"]);
+        return java;
+    }
+    let mut command = Command::new(path);
+    command.arg(if program == ZOOKEEPER { "version" } else { "--version" });
+    command
 }

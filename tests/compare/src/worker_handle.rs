@@ -1,3 +1,4 @@
+//! How the parent process spawns and controls its children. Their own code is in [`crate::child`].
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -16,13 +17,13 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::child::{Order, PART, Part};
-use crate::error::{Played, Trouble};
+use crate::child::protocol::{CommandResult, Message, ROLE_VARIABLE, Role, WorkerCommand};
+use crate::error::{TrialError, TrialResult};
 use crate::network::Network;
-use crate::trial_log::{Fault, Said, TrialLog};
+use crate::trial_log::{Fault, TrialLog};
 
-/// Longer than any order takes, also with the default TTL and a takeover delay.
-const PATIENCE: Duration = Duration::from_secs(150);
+/// Longer than any command takes, even with the default TTL and a takeover delay.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// A child process that acquires locks and accesses the protected resource.
 #[derive(Debug)]
@@ -30,86 +31,109 @@ pub struct Worker {
     number: u32,
     names: Vec<LockName>,
     child: Mutex<Child>,
-    orders: tokio::sync::Mutex<ChildStdin>,
-    given: AtomicU64,
-    done: Arc<Mutex<Answers>>,
+    input: tokio::sync::Mutex<ChildStdin>,
+    next_command_id: AtomicU64,
+    in_flight: Arc<Mutex<InFlight>>,
     network: Network,
-    way_to_resource: Relay,
+    resource_relay: Relay,
     log: TrialLog,
 }
 
-type Answers = HashMap<u64, oneshot::Sender<Option<String>>>;
+/// Where to send the result of each unfinished command, by command ID.
+type InFlight = HashMap<u64, oneshot::Sender<CommandResult>>;
 
-/// An [`Order`] that was sent to a worker and may not have completed yet.
+/// A [`WorkerCommand`] that was sent to a worker and may not have completed yet.
 #[derive(Debug)]
-#[must_use = "the order may fail; wait for it to get the result"]
+#[must_use = "the command may fail; wait for it to get the result"]
 pub struct Pending {
     worker: u32,
-    order: String,
-    done: oneshot::Receiver<Option<String>>,
+    command: String,
+    result: oneshot::Receiver<CommandResult>,
     is_done: bool,
 }
 
-/// Starts this program once more, in another part.
-fn start(part: &Part, variables: &[(&str, PathBuf)]) -> Played<(Child, Lines<BufReader<ChildStdout>>)> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command.env(PART, serde_json::to_string(part).map_err(std::io::Error::from)?);
-    command.envs(variables.iter().cloned());
-    // It has a process group of its own, since Ctrl-C is for the director, which ends everything in order.
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0).kill_on_drop(true);
-    let mut child = command.spawn()?;
-    let output = child.stdout.take().expect("it is a pipe");
-    Ok((child, BufReader::new(output).lines()))
+/// The process of the protected resource, which is killed when this is dropped.
+#[derive(Debug)]
+pub(crate) struct ResourceProcess {
+    _child: Child,
+    pub(crate) address: SocketAddr,
 }
 
-/// Starts the protected resource, which writes its effects to `log`. Returns its process and its address.
-pub(crate) async fn start_resource(log: &TrialLog) -> Played<(Child, SocketAddr)> {
-    let (resource, mut says) = start(&Part::Resource, &[])?;
-    let listens = says.next_line().await?.and_then(|line| serde_json::from_str(&line).ok());
-    let Some(Said::Listens(address)) = listens else {
+/// Spawns the current executable in `role`, with additional environment variables.
+fn spawn(role: &Role, variables: &[(&str, PathBuf)]) -> TrialResult<Child> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.env(ROLE_VARIABLE, serde_json::to_string(role).map_err(std::io::Error::from)?);
+    command.envs(variables.iter().cloned());
+    // With a separate process group, Ctrl-C reaches only the parent, which then shuts everything down in order.
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0).kill_on_drop(true);
+    Ok(command.spawn()?)
+}
+
+fn take_output(child: &mut Child) -> Lines<BufReader<ChildStdout>> {
+    BufReader::new(child.stdout.take().expect("stdout is piped")).lines()
+}
+
+/// Starts the protected resource, which writes its effects to `log`.
+pub(crate) async fn start_resource(log: &TrialLog) -> TrialResult<ResourceProcess> {
+    let mut child = spawn(&Role::Resource, &[])?;
+    let mut output = take_output(&mut child);
+    let first_message = output.next_line().await?.and_then(|json| serde_json::from_str(&json).ok());
+    let Some(Message::Listening(address)) = first_message else {
         return Err(std::io::Error::other("the resource process did not report its address").into());
     };
-    let told = log.clone();
+    let log = log.clone();
     tokio::spawn(async move {
-        while let Ok(Some(line)) = says.next_line().await {
-            if let Ok(Said::Told(line)) = serde_json::from_str(&line) {
-                told.tell(line);
+        while let Ok(Some(json)) = output.next_line().await {
+            if let Ok(Message::Log(line)) = serde_json::from_str(&json) {
+                log.record(line);
             }
         }
     });
-    Ok((resource, address))
+    Ok(ResourceProcess { _child: child, address })
+}
+
+/// Handles a worker's messages until its output ends, and then fails its unfinished commands.
+async fn receive_messages(mut output: Lines<BufReader<ChildStdout>>, in_flight: Arc<Mutex<InFlight>>, log: TrialLog) {
+    while let Ok(Some(json)) = output.next_line().await {
+        match serde_json::from_str(&json) {
+            Ok(Message::Log(line)) => log.record(line),
+            Ok(Message::Completed { command_id, result }) => {
+                if let Some(sender) = lock(&in_flight).remove(&command_id) {
+                    let _ = sender.send(result);
+                }
+            }
+            // The last line of a killed worker may be truncated.
+            Ok(Message::Listening(_)) | Err(_) => break,
+        }
+    }
+    lock(&in_flight).clear();
 }
 
 impl Worker {
     pub(crate) fn new(
         number: u32,
-        part: &Part,
+        role: &Role,
         variables: &[(&str, PathBuf)],
         names: Vec<LockName>,
-        (network, way_to_resource): (Network, Relay),
+        network: Network,
+        resource_relay: Relay,
         log: &TrialLog,
-    ) -> Played<Self> {
-        let (mut child, mut says) = start(part, variables)?;
-        let orders = tokio::sync::Mutex::new(child.stdin.take().expect("it is a pipe"));
-        let done = Arc::<Mutex<Answers>>::default();
-        let (answers, told) = (Arc::clone(&done), log.clone());
-        tokio::spawn(async move {
-            while let Ok(Some(line)) = says.next_line().await {
-                match serde_json::from_str(&line) {
-                    Ok(Said::Told(line)) => told.tell(line),
-                    Ok(Said::Done(number, error)) => {
-                        if let Some(waiting) = lock(&answers).remove(&number) {
-                            let _ = waiting.send(error);
-                        }
-                    }
-                    // The last line of one that was killed has no end.
-                    Ok(Said::Listens(_)) | Err(_) => break,
-                }
-            }
-            lock(&answers).clear();
-        });
-        let (child, given) = (Mutex::new(child), AtomicU64::new(0));
-        Ok(Self { number, names, child, orders, given, done, network, way_to_resource, log: log.clone() })
+    ) -> TrialResult<Self> {
+        let mut child = spawn(role, variables)?;
+        let input = tokio::sync::Mutex::new(child.stdin.take().expect("stdin is piped"));
+        let in_flight = Arc::new(Mutex::new(InFlight::new()));
+        tokio::spawn(receive_messages(take_output(&mut child), Arc::clone(&in_flight), log.clone()));
+        Ok(Self {
+            number,
+            names,
+            child: Mutex::new(child),
+            input,
+            next_command_id: AtomicU64::new(0),
+            in_flight,
+            network,
+            resource_relay,
+            log: log.clone(),
+        })
     }
 
     pub(crate) fn number(&self) -> u32 {
@@ -117,7 +141,7 @@ impl Worker {
     }
 
     /// Fails if the process has exited, as it does after a panic.
-    pub(crate) fn check_running(&self) -> Played {
+    pub(crate) fn check_running(&self) -> TrialResult {
         match lock(&self.child).try_wait()? {
             Some(status) => Err(std::io::Error::other(format!("worker {} ended with {status}", self.number)).into()),
             None => Ok(()),
@@ -130,48 +154,48 @@ impl Worker {
     }
 
     /// Acquires all of the scenario's locks, waiting if necessary. The worker then keeps extending their leases.
-    pub async fn acquires(&self) -> Played {
-        self.begins_to_acquire().await?.is_done().await
+    pub async fn acquire(&self) -> TrialResult {
+        self.start_acquire().await?.wait().await
     }
 
     /// Starts acquiring the scenario's locks and returns without waiting for the grants.
-    pub async fn begins_to_acquire(&self) -> Played<Pending> {
-        self.begins(Order::Acquire(self.names.clone())).await
+    pub async fn start_acquire(&self) -> TrialResult<Pending> {
+        self.send(WorkerCommand::Acquire(self.names.clone())).await
     }
 
     /// Reads the counter that the lock protects.
-    pub async fn reads(&self) -> Played {
-        self.does(Order::Read).await
+    pub async fn read(&self) -> TrialResult {
+        self.run(WorkerCommand::Read).await
     }
 
     /// Writes the value that was read plus one, without checking that the lock is still held.
-    pub async fn writes(&self) -> Played {
-        self.does(Order::Write).await
+    pub async fn write(&self) -> TrialResult {
+        self.run(WorkerCommand::Write).await
     }
 
     /// Releases all locks.
-    pub async fn releases(&self) -> Played {
-        self.does(Order::Release).await
+    pub async fn release(&self) -> TrialResult {
+        self.run(WorkerCommand::Release).await
     }
 
-    /// Sends an order and waits for it to complete.
-    pub async fn does(&self, order: Order) -> Played {
-        self.begins(order).await?.is_done().await
+    /// Sends a command and waits for it to complete.
+    pub async fn run(&self, command: WorkerCommand) -> TrialResult {
+        self.send(command).await?.wait().await
     }
 
-    /// Sends an order without waiting for it to complete. A paused worker runs it after resuming.
-    pub async fn begins(&self, order: Order) -> Played<Pending> {
-        let number = self.given.fetch_add(1, Ordering::Relaxed);
-        let (sender, done) = oneshot::channel();
-        lock(&self.done).insert(number, sender);
-        let line = serde_json::to_string(&(number, &order)).map_err(std::io::Error::from)? + "\n";
-        self.orders.lock().await.write_all(line.as_bytes()).await?;
-        Ok(Pending { worker: self.number, order: format!("{order:?}"), done, is_done: false })
+    /// Sends a command without waiting for it to complete. A paused worker runs it after resuming.
+    pub async fn send(&self, command: WorkerCommand) -> TrialResult<Pending> {
+        let command_id = self.next_command_id.fetch_add(1, Ordering::Relaxed);
+        let (sender, receiver) = oneshot::channel();
+        lock(&self.in_flight).insert(command_id, sender);
+        let line = serde_json::to_string(&(command_id, &command)).map_err(std::io::Error::from)? + "\n";
+        self.input.lock().await.write_all(line.as_bytes()).await?;
+        Ok(Pending { worker: self.number, command: format!("{command:?}"), result: receiver, is_done: false })
     }
 
     /// Pauses the process with `SIGSTOP` and waits until all of its threads have stopped.
-    pub fn stops(&self) -> Played {
-        self.tells(Became::Stopped);
+    pub fn pause(&self) -> TrialResult {
+        self.log_state(Became::Stopped);
         let child = self.signal(Signal::STOP)?;
         let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
         waitid(WaitId::Pid(child), options).map_err(std::io::Error::from)?;
@@ -179,36 +203,37 @@ impl Worker {
     }
 
     /// Resumes the process with `SIGCONT`.
-    pub fn goes_on(&self) -> Played {
-        // First, so that whatever it does then comes later.
-        self.tells(Became::Running);
+    pub fn resume(&self) -> TrialResult {
+        // Log first, so that the worker's next events have later timestamps.
+        self.log_state(Became::Running);
         self.signal(Signal::CONT)?;
         Ok(())
     }
 
     /// Kills the process with `SIGKILL`.
-    pub fn is_killed(&self) -> Played {
-        // Until then it certainly lived. When it is known to be dead, somebody else may have had its lock for a while.
-        let lived = Clock::system().now();
+    pub fn kill(&self) -> TrialResult {
+        // Log the last time at which the process was certainly alive. By the time that its death is confirmed, another
+        // client may already hold its lock.
+        let last_alive = Clock::system().now();
         let child = self.signal(Signal::KILL)?;
         waitid(WaitId::Pid(child), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).map_err(std::io::Error::from)?;
-        self.log.tell(ProcessEvent::new(lived, self.number, Became::Dead));
+        self.log.record(ProcessEvent::new(last_alive, self.number, Became::Dead));
         Ok(())
     }
 
-    /// Delays the worker's requests to the resource until [`writes_arrive`](Self::writes_arrive) is called.
-    pub fn writes_are_delayed(&self) {
-        self.way_to_resource.set(Direction::ToServer, Flow::Hold);
+    /// Delays the worker's requests to the resource until [`deliver_writes`](Self::deliver_writes) is called.
+    pub fn delay_writes(&self) {
+        self.resource_relay.set(Direction::ToServer, Flow::Hold);
         self.log.fault("the network to the resource", format!("delays requests from worker {}", self.number));
     }
 
     /// Delivers the delayed requests to the resource.
-    pub fn writes_arrive(&self) {
+    pub fn deliver_writes(&self) {
         self.log.fault("the network to the resource", Fault::WORKS);
-        self.way_to_resource.heal();
+        self.resource_relay.heal();
     }
 
-    fn signal(&self, signal: Signal) -> Played<Pid> {
+    fn signal(&self, signal: Signal) -> TrialResult<Pid> {
         let id = lock(&self.child).id().and_then(|id| Pid::from_raw(id.cast_signed()));
         let ended = || std::io::Error::other(format!("worker {} has exited", self.number));
         let id = id.ok_or_else(ended)?;
@@ -216,36 +241,34 @@ impl Worker {
         Ok(id)
     }
 
-    fn tells(&self, became: Became) {
-        self.log.tell(ProcessEvent::new(Clock::system().now(), self.number, became));
+    fn log_state(&self, became: Became) {
+        self.log.record(ProcessEvent::new(Clock::system().now(), self.number, became));
     }
 }
 
 impl Pending {
-    /// Waits for the order to complete, failing after 150 s.
-    pub async fn is_done(mut self) -> Played {
-        if self.is_done_within(PATIENCE).await? {
+    /// Waits for the command to complete, failing after 150 s.
+    pub async fn wait(mut self) -> TrialResult {
+        if self.completes_within(COMMAND_TIMEOUT).await? {
             Ok(())
         } else {
-            Err(self.fails(format!("timed out after {PATIENCE:?}")))
+            Err(self.error(format!("timed out after {COMMAND_TIMEOUT:?}")))
         }
     }
 
-    /// Waits for at most `time` and returns whether the order has completed.
-    pub async fn is_done_within(&mut self, time: Duration) -> Played<bool> {
+    /// Waits for at most `time` and returns whether the command has completed.
+    pub async fn completes_within(&mut self, time: Duration) -> TrialResult<bool> {
         if self.is_done {
             return Ok(true);
         }
-        let Ok(done) = timeout(time, &mut self.done).await else { return Ok(false) };
+        let Ok(received) = timeout(time, &mut self.result).await else { return Ok(false) };
         self.is_done = true;
-        match done {
-            Ok(None) => Ok(true),
-            Ok(Some(error)) => Err(self.fails(error)),
-            Err(_) => Err(self.fails("the process exited".to_owned())),
-        }
+        let Ok(result) = received else { return Err(self.error("the process exited".to_owned())) };
+        result.map_err(|message| self.error(message))?;
+        Ok(true)
     }
 
-    fn fails(&self, message: String) -> Trouble {
-        Trouble::Worker { worker: self.worker, order: self.order.clone(), message }
+    fn error(&self, message: String) -> TrialError {
+        TrialError::Worker { worker: self.worker, order: self.command.clone(), message }
     }
 }

@@ -8,19 +8,25 @@ use redis::Script;
 
 use crate::baselines::instance::{Instance, delete_own, extend_own, millis};
 
-/// `SET NX PX`, and a counter beside the lock for the token.
+/// A lock that uses `SET NX PX`, with a separate counter key for the fencing token.
 #[derive(Debug)]
-pub(super) struct CounterBackend(Instance);
+pub(super) struct CounterBackend {
+    server: Instance,
+}
 
 impl CounterBackend {
     pub(super) fn new(server: Instance) -> Self {
-        Self(server)
+        Self { server }
     }
 }
 
-/// The key of a lock, and that of its counter.
+fn lock_key(name: &LockName) -> String {
+    format!("lock:{name}")
+}
+
+/// Returns the keys of a lock and of its counter.
 fn keys(name: &LockName) -> [String; 2] {
-    [format!("lock:{name}"), format!("counter:{name}")]
+    [lock_key(name), format!("counter:{name}")]
 }
 
 #[async_trait]
@@ -38,34 +44,38 @@ impl Backend for CounterBackend {
              return {0, redis.call('PTTL', KEYS[1])}",
         );
         let owner = claim.owner.to_string();
-        let (is_ours, number): (bool, i64) =
-            self.0.runs(script.key(&keys(&claim.name)).arg(owner).arg(millis(claim.ttl))).await?;
-        let number = u64::try_from(number).unwrap_or_default();
+        let (is_ours, token_or_ttl): (bool, i64) =
+            self.server.run(script.key(&keys(&claim.name)).arg(owner).arg(millis(claim.ttl))).await?;
+        let token_or_ttl = u64::try_from(token_or_ttl).unwrap_or_default();
         Ok(if is_ours {
-            Attempt::Granted(Grant::new(FencingToken::new(number)?, claim.ttl))
+            Attempt::Granted(Grant::new(FencingToken::new(token_or_ttl)?, claim.ttl))
         } else {
-            Attempt::Contended(Contention::new().with_retry_after(Duration::from_millis(number)))
+            Attempt::Contended(Contention::new().with_retry_after(Duration::from_millis(token_or_ttl)))
         })
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        let (owner, [lock, _]) = (claim.owner.to_string(), keys(&claim.name));
-        let is_ours: bool = self.0.runs(extend_own().key(lock).arg(owner).arg(millis(claim.ttl))).await?;
+        let owner = claim.owner.to_string();
+        let key = lock_key(&claim.name);
+        let is_ours: bool = self.server.run(extend_own().key(key).arg(owner).arg(millis(claim.ttl))).await?;
         Ok(if is_ours { Extension::extended(claim.ttl) } else { Extension::Lost })
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        let (owner, [lock, _]) = (claim.owner.to_string(), keys(&claim.name));
-        let was_ours: bool = self.0.runs(delete_own().key(lock).arg(owner)).await?;
+        let owner = claim.owner.to_string();
+        let key = lock_key(&claim.name);
+        let was_ours: bool = self.server.run(delete_own().key(key).arg(owner)).await?;
         Ok(if was_ours { Release::Released } else { Release::NotHeld })
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         let script = Script::new("return {redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2]) or 0}");
-        let (owner, token): (Option<String>, u64) = self.0.runs(&script.key(&keys(name))).await?;
-        Ok(owner.map(|owner| {
-            let holder = Holder::new(name.clone(), owner);
-            FencingToken::new(token).map_or(holder.clone(), |token| holder.with_token(token))
-        }))
+        let (owner, token): (Option<String>, u64) = self.server.run(&script.key(&keys(name))).await?;
+        let Some(owner) = owner else { return Ok(None) };
+        let mut holder = Holder::new(name.clone(), owner);
+        if let Ok(token) = FencingToken::new(token) {
+            holder = holder.with_token(token);
+        }
+        Ok(Some(holder))
     }
 }

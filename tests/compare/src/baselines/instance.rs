@@ -9,43 +9,45 @@ use tokio::sync::Mutex;
 #[derive(Debug)]
 pub(super) struct Instance {
     client: Client,
-    patience: Duration,
+    timeout: Duration,
     connection: Mutex<Option<MultiplexedConnection>>,
 }
 
 impl Instance {
     pub(super) fn new(url: &str) -> Result<Self> {
         let client = Client::open(url).map_err(unavailable)?;
-        Ok(Self { client, patience: Duration::from_millis(500), connection: Mutex::default() })
+        Ok(Self { client, timeout: Duration::from_millis(500), connection: Mutex::default() })
     }
 
-    /// How long it waits for a connection, and for an answer.
-    pub(super) fn with_patience(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    /// Sets the timeout for connecting and for each response.
+    pub(super) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
-    pub(super) async fn runs<T: FromRedisValue>(&self, script: &ScriptInvocation<'_>) -> Result<T> {
+    pub(super) async fn run<T: FromRedisValue>(&self, script: &ScriptInvocation<'_>) -> Result<T> {
         let mut connection = self.connect().await?;
-        let answer = script.invoke_async(&mut connection).await;
-        if answer.is_err()
+        let response = script.invoke_async(&mut connection).await;
+        if response.is_err()
             && let Ok(mut connection) = self.connection.try_lock()
         {
             *connection = None;
         }
-        answer.map_err(unavailable)
+        response.map_err(unavailable)
     }
 
-    /// Concurrent requests share one attempt. Otherwise a slow server gets a new connection for each.
+    /// Returns the connection, and opens it if necessary. Concurrent requests share one attempt, since a slow server
+    /// would otherwise get a new connection for each request.
     async fn connect(&self) -> Result<MultiplexedConnection> {
         let Ok(mut slot) = self.connection.try_lock() else {
+            // Another request is connecting. Wait for its result.
             return self.connection.lock().await.clone().ok_or(Error::new(ErrorKind::Unavailable, "cannot connect"));
         };
         if let Some(connection) = &*slot {
             return Ok(connection.clone());
         }
         let config = AsyncConnectionConfig::new()
-            .set_connection_timeout(Some(self.patience))
-            .set_response_timeout(Some(self.patience));
+            .set_connection_timeout(Some(self.timeout))
+            .set_response_timeout(Some(self.timeout));
         let connected = self.client.get_multiplexed_async_connection_with_config(&config).await;
         Ok(slot.insert(connected.map_err(unavailable)?).clone())
     }
@@ -55,17 +57,17 @@ fn unavailable(error: RedisError) -> Error {
     Error::new(ErrorKind::Unavailable, error.to_string())
 }
 
-/// Extends the life of a key that has this value.
+/// Returns a script that sets the TTL of a key to `ARGV[2]` if its value is the owner `ARGV[1]`.
 pub(super) fn extend_own() -> Script {
     Script::new("return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('PEXPIRE', KEYS[1], ARGV[2]) or 0")
 }
 
-/// Deletes a key that has this value.
+/// Returns a script that deletes a key if its value is the owner `ARGV[1]`.
 pub(super) fn delete_own() -> Script {
     Script::new("return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0")
 }
 
-/// A ttl as Redis takes it.
+/// Converts a TTL to the argument of `PX` and `PEXPIRE`.
 pub(super) fn millis(ttl: Duration) -> u64 {
     u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,5 +1,5 @@
-//! What is compared with the backends: two common locks on Redis, and the crate rslock. They run on the same core, so
-//! that only the protocol differs.
+//! The baselines that the backends are compared with: two common locks on Redis, and the crate rslock. They run on the
+//! same core, so that only the protocol differs.
 use std::time::Duration;
 
 use lock_config::Schemes;
@@ -10,7 +10,7 @@ use crate::baselines::counter::CounterBackend;
 use crate::baselines::instance::Instance;
 use crate::baselines::redlock::ClassicRedlock;
 use crate::baselines::rslock::Rslock;
-use crate::{DEFAULT_LONGEST_LEASE, LONGEST_LEASE};
+use crate::{DEFAULT_REDLOCK_MAX_TTL, REDLOCK_MAX_TTL};
 
 mod counter;
 mod instance;
@@ -34,8 +34,8 @@ pub(crate) const DEFAULT_REDLOCK: &str = "redlock-default";
 /// `redlock` is configured with a maximum TTL of 2 s, so that trials do not wait a minute after each server start.
 pub fn schemes() -> Schemes {
     Schemes::builtin()
-        .with("redlock", |url| redlock(url, LONGEST_LEASE))
-        .with(DEFAULT_REDLOCK, |url| redlock(url, DEFAULT_LONGEST_LEASE))
+        .with("redlock", |url| redlock(url, REDLOCK_MAX_TTL))
+        .with(DEFAULT_REDLOCK, |url| redlock(url, DEFAULT_REDLOCK_MAX_TTL))
         .with(COUNTER, |url| Ok(CounterBackend::new(instances(url)?.remove(0))))
         .with(CLASSIC_REDLOCK, |url| Ok(ClassicRedlock::new(instances(url)?)))
         .with(RSLOCK, |url| Ok(Rslock::new(server_urls(url)?)))
@@ -43,7 +43,8 @@ pub fn schemes() -> Schemes {
 
 fn redlock(url: &LockUrl, max_ttl: Duration) -> Result<RedlockBackend> {
     let mut settings = url.settings();
-    let servers = lock_redis::RedisConfig::at_hosts(&mut settings, false)?;
+    let uses_tls = false;
+    let servers = lock_redis::RedisConfig::at_hosts(&mut settings, uses_tls)?;
     settings.finish()?;
     Ok(RedlockBackend::over(servers.into_iter().map(lock_redlock::Redis::new), max_ttl))
 }

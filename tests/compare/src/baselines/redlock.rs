@@ -12,22 +12,25 @@ use crate::baselines::instance::{Instance, delete_own, extend_own, millis};
 /// Redlock as it was published: the same random value on a majority of servers. It has no tokens, so the time serves as
 /// one.
 #[derive(Debug)]
-pub(super) struct ClassicRedlock(Vec<Instance>);
+pub(super) struct ClassicRedlock {
+    servers: Vec<Instance>,
+}
 
 impl ClassicRedlock {
     pub(super) fn new(servers: Vec<Instance>) -> Self {
-        // Short, as it was published: a server that is down should not delay the others.
-        Self(servers.into_iter().map(|server| server.with_patience(Duration::from_millis(50))).collect())
+        // The algorithm calls for a short timeout, so that a server that is down does not delay the others.
+        let timeout = Duration::from_millis(50);
+        Self { servers: servers.into_iter().map(|server| server.with_timeout(timeout)).collect() }
     }
 
-    /// Whether a majority of the servers says yes, if one has answered.
-    async fn agrees(&self, script: &ScriptInvocation<'_>) -> Result<bool> {
-        let answers = join_all(self.0.iter().map(|server| server.runs::<bool>(script))).await;
-        let yes = answers.iter().filter(|answer| matches!(answer, Ok(true))).count();
-        let no = answers.iter().filter(|answer| matches!(answer, Ok(false))).count();
-        if yes > self.0.len() / 2 {
+    /// Runs `script` on all servers, and returns whether a majority returned true. Fails unless a majority responds.
+    async fn majority_agrees(&self, script: &ScriptInvocation<'_>) -> Result<bool> {
+        let responses = join_all(self.servers.iter().map(|server| server.run::<bool>(script))).await;
+        let accepted = responses.iter().filter(|response| matches!(response, Ok(true))).count();
+        let rejected = responses.iter().filter(|response| matches!(response, Ok(false))).count();
+        if accepted > self.servers.len() / 2 {
             Ok(true)
-        } else if yes + no > self.0.len() / 2 {
+        } else if accepted + rejected > self.servers.len() / 2 {
             Ok(false)
         } else {
             Err(Error::new(ErrorKind::Unavailable, "no quorum: a majority of the servers did not respond"))
@@ -35,8 +38,8 @@ impl ClassicRedlock {
     }
 }
 
-/// What is left of a ttl when the clocks' drift is taken off, as it was published.
-fn less_drift(ttl: Duration) -> Duration {
+/// Subtracts the published algorithm's allowance for clock drift: 1% of the TTL, and 2 ms.
+fn subtract_drift(ttl: Duration) -> Duration {
     ttl.saturating_sub(ttl / 100 + Duration::from_millis(2))
 }
 
@@ -62,36 +65,40 @@ impl Backend for ClassicRedlock {
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         let script = Script::new("return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) and 1 or 0");
-        let (owner, key) = (claim.owner.to_string(), key(&claim.name));
-        match self.agrees(script.key(&key).arg(&owner).arg(millis(claim.ttl))).await {
-            Ok(true) => Ok(Attempt::Granted(Grant::new(timestamp_token()?, less_drift(claim.ttl)))),
-            // Without a majority it gives back what it got.
+        let owner = claim.owner.to_string();
+        let key = key(&claim.name);
+        match self.majority_agrees(script.key(&key).arg(&owner).arg(millis(claim.ttl))).await {
+            Ok(true) => Ok(Attempt::Granted(Grant::new(timestamp_token()?, subtract_drift(claim.ttl)))),
+            // Without a majority, release the lock on the servers that granted it.
             refused => {
-                let _ = self.agrees(delete_own().key(&key).arg(&owner)).await;
+                let _ = self.majority_agrees(delete_own().key(&key).arg(&owner)).await;
                 refused.map(|_| Attempt::Contended(Contention::new()))
             }
         }
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        let (owner, key) = (claim.owner.to_string(), key(&claim.name));
-        let is_ours = self.agrees(extend_own().key(key).arg(owner).arg(millis(claim.ttl))).await?;
-        Ok(if is_ours { Extension::extended(less_drift(claim.ttl)) } else { Extension::Lost })
+        let owner = claim.owner.to_string();
+        let key = key(&claim.name);
+        let is_ours = self.majority_agrees(extend_own().key(key).arg(owner).arg(millis(claim.ttl))).await?;
+        Ok(if is_ours { Extension::extended(subtract_drift(claim.ttl)) } else { Extension::Lost })
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        let (owner, key) = (claim.owner.to_string(), key(&claim.name));
-        let was_ours = self.agrees(delete_own().key(key).arg(owner)).await?;
+        let owner = claim.owner.to_string();
+        let key = key(&claim.name);
+        let was_ours = self.majority_agrees(delete_own().key(key).arg(owner)).await?;
         Ok(if was_ours { Release::Released } else { Release::NotHeld })
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         let script = Script::new("return redis.call('GET', KEYS[1])");
         let key = key(name);
-        let asking =
-            self.0.iter().map(|server| async { server.runs::<Option<String>>(&script.key(&key)).await.ok().flatten() });
-        let owners: Vec<String> = join_all(asking).await.into_iter().flatten().collect();
-        let has_majority = |owner: &&String| owners.iter().filter(|other| other == owner).count() > self.0.len() / 2;
+        let get_owner = script.key(&key);
+        let responses = join_all(self.servers.iter().map(|server| server.run::<Option<String>>(&get_owner))).await;
+        let owners: Vec<String> = responses.into_iter().filter_map(Result::unwrap_or_default).collect();
+        let has_majority =
+            |owner: &&String| owners.iter().filter(|other| other == owner).count() > self.servers.len() / 2;
         Ok(owners.iter().find(has_majority).map(|owner| Holder::new(name.clone(), owner)))
     }
 }

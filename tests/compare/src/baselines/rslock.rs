@@ -32,7 +32,8 @@ fn key(claim: &Claim) -> (LockName, OwnerId) {
     (claim.name.clone(), claim.owner)
 }
 
-/// Returns the lease that rslock reports. It counts from the response, and the core from the `request`.
+/// Returns the duration of the lease from the time of the `request`, as lock-core expects. rslock counts it from the
+/// response.
 fn lease(granted: &Lock, request: BootTime) -> Duration {
     Clock::system().now().since(request) + Duration::from_millis(granted.validity_time as u64)
 }
@@ -59,7 +60,7 @@ impl Backend for Rslock {
         let Some(held) = lock(&self.held).get(&key(claim)).cloned() else { return Ok(Extension::Lost) };
         Ok(match self.manager.extend(&held, claim.ttl).await {
             Ok(extended) => Extension::extended(lease(&extended, request)),
-            // Unless it ran out of time, it has then deleted the lock on every server.
+            // After any error but a timeout, rslock has deleted the lock on every server.
             Err(_) => Extension::Lost,
         })
     }
@@ -71,7 +72,8 @@ impl Backend for Rslock {
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        let value = self.manager.query_redis_for_key_value(name.as_str().as_bytes()).await;
-        Ok(value.ok().flatten().map(|value| Holder::new(name.clone(), value.escape_ascii().to_string())))
+        let response = self.manager.query_redis_for_key_value(name.as_str().as_bytes()).await;
+        let Ok(Some(owner)) = response else { return Ok(None) };
+        Ok(Some(Holder::new(name.clone(), owner.escape_ascii().to_string())))
     }
 }

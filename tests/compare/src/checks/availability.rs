@@ -1,43 +1,49 @@
-//! How long nobody could get a lock.
+//! Measures how long a lock was unavailable.
 use std::collections::HashMap;
 use std::time::Duration;
 
-use lock_conformance::{Became, Event, History, Hold, What};
+use lock_conformance::{Became, History, Hold, What};
 use lock_core::{BootTime, LockName};
 
-/// From when to when.
-type Span = (BootTime, BootTime);
+use crate::span::{NEVER, Span};
 
-const NEVER: BootTime = BootTime::from_boot(Duration::MAX);
-
-/// The longest time in which nobody had a lock although somebody waited for it, who got it in the end.
-pub(crate) fn outage(history: &History, holds: &HashMap<&LockName, Vec<Hold>>) -> Duration {
-    let mut asking: HashMap<(u32, &LockName), BootTime> = HashMap::new();
+/// Returns the longest time that a lock had no holder while a client was waiting. Only waits that end in a grant count.
+pub(crate) fn outage(history: &History, holds_by_lock: &HashMap<&LockName, Vec<Hold>>) -> Duration {
+    let mut waiting_since: HashMap<(u32, &LockName), BootTime> = HashMap::new();
     let mut longest = Duration::ZERO;
     for event in history.events() {
-        let who = (event.process(), &event.name);
+        let waiter = (event.process(), &event.name);
         match event.what {
-            // Whoever fails and asks again is still waiting.
-            What::Asks => _ = asking.entry(who).or_insert(event.at),
-            What::Granted { .. } => {
-                let asked = asking.remove(&who).unwrap_or(event.at);
-                let holds = holds.get(&event.name).map(Vec::as_slice).unwrap_or_default();
-                longest = longest.max(longest_gap((asked, event.at), held_or_asleep(history, holds, event)));
+            What::Asks => {
+                // A retry after a failure continues the same wait.
+                waiting_since.entry(waiter).or_insert(event.at);
             }
-            What::Refused | What::GaveUp => _ = asking.remove(&who),
+            What::Granted { .. } => {
+                let requested = waiting_since.remove(&waiter).unwrap_or(event.at);
+                let holds = holds_by_lock.get(&event.name).map(Vec::as_slice).unwrap_or_default();
+                let excluded = held_or_paused(history, holds, event.process());
+                longest = longest.max(longest_gap(Span::new(requested, event.at), &excluded));
+            }
+            What::Refused | What::GaveUp => {
+                waiting_since.remove(&waiter);
+            }
             _ => {}
         }
     }
     longest
 }
 
-/// When somebody else had the lock, and when the one who waits was stopped.
-fn held_or_asleep(history: &History, holds: &[Hold], waits: &Event) -> Vec<Span> {
-    let mut spans: Vec<_> = holds.iter().map(|hold| (hold.granted, hold.end)).collect();
-    for event in history.processes().iter().filter(|event| event.process == waits.process()) {
+/// Returns the spans in which the lock was held or the process `waiter` was paused, sorted by start.
+fn held_or_paused(history: &History, holds: &[Hold], waiter: u32) -> Vec<Span> {
+    let mut spans: Vec<_> = holds.iter().map(|hold| Span::new(hold.granted, hold.end)).collect();
+    for event in history.processes().iter().filter(|event| event.process == waiter) {
         match event.became {
-            Became::Stopped => spans.push((event.at, NEVER)),
-            Became::Running => spans.iter_mut().filter(|(_, until)| *until == NEVER).for_each(|span| span.1 = event.at),
+            Became::Stopped => spans.push(Span::new(event.at, NEVER)),
+            Became::Running => {
+                for pause in spans.iter_mut().filter(|span| span.end == NEVER) {
+                    pause.end = event.at;
+                }
+            }
             _ => {}
         }
     }
@@ -45,12 +51,13 @@ fn held_or_asleep(history: &History, holds: &[Hold], waits: &Event) -> Vec<Span>
     spans
 }
 
-/// The longest piece of a time that none of these covers. They are sorted.
-fn longest_gap((mut from, until): Span, covered: Vec<Span>) -> Duration {
+/// Returns the longest part of `wait` that is outside the `excluded` spans, which must be sorted.
+fn longest_gap(wait: Span, excluded: &[Span]) -> Duration {
     let mut longest = Duration::ZERO;
-    for (begin, end) in covered.into_iter().filter(|(begin, _)| *begin < until) {
-        longest = longest.max(begin.since(from));
-        from = from.max(end);
+    let mut gap_start = wait.start;
+    for span in excluded.iter().filter(|span| span.start < wait.end) {
+        longest = longest.max(span.start.since(gap_start));
+        gap_start = gap_start.max(span.end);
     }
-    longest.max(until.since(from))
+    longest.max(wait.end.since(gap_start))
 }

@@ -1,4 +1,4 @@
-//! The rules about what a lock protects.
+//! Checks the protected resource for stale writes, lost updates and rejected holders.
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
@@ -6,61 +6,79 @@ use lock_conformance::Hold;
 use lock_core::LockName;
 
 use crate::rule::{Finding, Rule};
-use crate::trial_log::{Deed, Effect, Fence, Line};
+use crate::trial_log::{Access, Effect, Fence, Line};
 
-/// Every broken rule, from what the resources reported, in the order in which they handled it.
-pub(crate) fn findings(lines: &[Line], holds: &HashMap<&LockName, Vec<Hold>>) -> Vec<Finding> {
-    let mut effects: BTreeMap<(&str, Fence), Vec<&Effect>> = BTreeMap::new();
+/// Returns the violations at each counter, in the order in which the resource handled the requests.
+pub(crate) fn findings(lines: &[Line], holds_by_lock: &HashMap<&LockName, Vec<Hold>>) -> Vec<Finding> {
+    let mut effects_by_counter: BTreeMap<(&str, Fence), Vec<&Effect>> = BTreeMap::new();
     for line in lines {
         if let Line::Effect(effect) = line {
-            effects.entry((effect.name.as_str(), effect.fence)).or_default().push(effect);
+            effects_by_counter.entry((effect.name.as_str(), effect.fence)).or_default().push(effect);
         }
     }
+
     let mut findings = Vec::new();
-    for ((_, fence), effects) in effects {
-        let holds = holds.get(&effects[0].name).map(Vec::as_slice).unwrap_or_default();
-        for (number, effect) in effects.iter().enumerate() {
-            let before = &effects[..number];
-            let found = match effect.deed {
-                Deed::Written(_) => [
-                    stale(effect, before, holds).map(|other| (Rule::NoStaleWrite(fence), other)),
-                    overwritten(effect, before).map(|other| (Rule::NoLostUpdate(fence), other)),
-                ],
-                Deed::ReadRefused | Deed::WriteRefused if has_the_lock(effect, holds) => {
-                    // What it was refused for is whatever was there last.
-                    [before.last().map(|other| (Rule::HolderServed(fence), *other)), None]
-                }
-                _ => [None, None],
-            };
-            findings.extend(found.into_iter().flatten().map(|(rule, other)| Finding {
-                rule,
-                duration: Duration::ZERO,
-                evidence: [other, effect].map(|effect| Line::Effect(effect.clone())).into(),
-            }));
+    for effects in effects_by_counter.values() {
+        for (index, effect) in effects.iter().enumerate() {
+            let holds = holds_by_lock.get(&effect.name).map(Vec::as_slice).unwrap_or_default();
+            findings.extend(check_effect(effect, &effects[..index], holds));
         }
     }
     findings
 }
 
-/// What a later holder did at the resource before this write, if it was there.
-fn stale<'a>(write: &Effect, before: &[&'a Effect], holds: &[Hold]) -> Option<&'a Effect> {
-    let writer = rank(holds, write.op)?;
-    let has_shown_itself = |effect: &Effect| match effect.deed {
-        Deed::Written(_) | Deed::WriteRefused => true,
-        Deed::Read(_) | Deed::ReadRefused => write.fence == Fence::ReadsAndWrites,
+/// Checks one effect against the `earlier` effects at the same counter.
+fn check_effect(effect: &Effect, earlier: &[&Effect], holds: &[Hold]) -> Vec<Finding> {
+    let finding = |rule, conflicting: &Effect| Finding {
+        rule,
+        duration: Duration::ZERO,
+        evidence: vec![Line::Effect(conflicting.clone()), Line::Effect(effect.clone())],
     };
-    let later = |effect: &Effect| rank(holds, effect.op).is_some_and(|other| other > writer);
-    before.iter().find(|effect| has_shown_itself(effect) && later(effect)).copied()
+    let mut findings = Vec::new();
+    match effect.deed {
+        Access::Read(_) => {}
+        Access::Written(_) => {
+            if let Some(access) = access_by_later_holder(effect, earlier, holds) {
+                findings.push(finding(Rule::NoStaleWrite(effect.fence), access));
+            }
+            if let Some(overwritten) = first_unseen_write(effect, earlier) {
+                findings.push(finding(Rule::NoLostUpdate(effect.fence), overwritten));
+            }
+        }
+        Access::ReadRefused | Access::WriteRefused => {
+            // The evidence shows the previous access as the cause of the rejection.
+            if is_by_current_holder(effect, holds)
+                && let Some(previous) = earlier.last()
+            {
+                findings.push(finding(Rule::HolderServed(effect.fence), previous));
+            }
+        }
+    }
+    findings
 }
 
-/// Somebody else's write since the writer last saw the number.
-fn overwritten<'a>(write: &Effect, before: &[&'a Effect]) -> Option<&'a Effect> {
-    let unseen = before.iter().rev().take_while(|effect| effect.op != write.op);
-    unseen.filter(|effect| matches!(effect.deed, Deed::Written(_))).last().copied()
+/// Returns the first access by a later holder that makes `write` stale. A read counts only if reads are fenced.
+fn access_by_later_holder<'a>(write: &Effect, earlier: &[&'a Effect], holds: &[Hold]) -> Option<&'a Effect> {
+    let writer_rank = rank(holds, write.op)?;
+    let counts = |effect: &Effect| match effect.deed {
+        Access::Written(_) | Access::WriteRefused => true,
+        Access::Read(_) | Access::ReadRefused => write.fence == Fence::ReadsAndWrites,
+    };
+    let is_by_later_holder = |effect: &Effect| rank(holds, effect.op).is_some_and(|other| other > writer_rank);
+    earlier.iter().find(|effect| counts(effect) && is_by_later_holder(effect)).copied()
 }
 
-/// Whether whoever did this had the lock, and nobody had got it since.
-fn has_the_lock(effect: &Effect, holds: &[Hold]) -> bool {
+/// Returns the first write under another acquisition since the author of `write` last accessed the counter.
+fn first_unseen_write<'a>(write: &Effect, earlier: &[&'a Effect]) -> Option<&'a Effect> {
+    let unseen = match earlier.iter().rposition(|effect| effect.op == write.op) {
+        Some(last_own_access) => &earlier[last_own_access + 1..],
+        None => earlier,
+    };
+    unseen.iter().find(|effect| matches!(effect.deed, Access::Written(_))).copied()
+}
+
+/// Returns whether the client held the lock at the time of `effect`, and the lock had not been granted again since.
+fn is_by_current_holder(effect: &Effect, holds: &[Hold]) -> bool {
     let last = holds.iter().rfind(|hold| hold.granted <= effect.at);
     last.is_some_and(|hold| hold.op == effect.op && effect.at < hold.end)
 }

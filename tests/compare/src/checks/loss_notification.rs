@@ -1,4 +1,4 @@
-//! Whether holders that lose a lock are told in time.
+//! Checks that a holder is notified of a lost lock before the next grant.
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -8,37 +8,51 @@ use lock_core::{BootTime, LockName};
 use crate::rule::{Finding, Rule};
 use crate::trial_log::Line;
 
-/// On a busy machine a thread may have to wait this long before it can report what it knows.
-const LATE: Duration = Duration::from_millis(250);
+/// How long a busy machine may delay the thread that logs a loss.
+const TOLERANCE: Duration = Duration::from_millis(250);
 
-/// Every holder that learned too late of its loss, and the shortest time between such news and the next grant.
-///
-/// A process that was stopped meanwhile can't be told. What counts then is its deadline, by which it would have known.
-pub(crate) fn of(history: &History, holds: &HashMap<&LockName, Vec<Hold>>) -> (Vec<Finding>, Option<i64>) {
-    let lost = history.events().iter().filter(|event| event.what == What::Lost);
-    let (mut late, mut shortest) = (Vec::new(), None);
-    for loss in lost {
-        let holds = holds.get(&loss.name).map(Vec::as_slice).unwrap_or_default();
-        let Some(number) = holds.iter().position(|hold| hold.op == loss.op) else { continue };
-        let Some(next) = holds.get(number + 1) else { continue };
-        let slept = was_stopped(history, loss.process(), holds[number].granted, loss.at);
-        let told = if slept { holds[number].end } else { loss.at };
-        let after = told.since(next.granted);
-        let notice = millis(next.granted.since(told)) - millis(after);
-        shortest = Some(shortest.map_or(notice, |shortest: i64| shortest.min(notice)));
-        if after > LATE {
-            let until_then = history.events().iter().filter(|event| event.at <= loss.at);
-            let of_both = until_then.filter(|event| event.op == loss.op || event.op == next.op);
-            let evidence = of_both.map(|event| Line::from(event.clone())).collect();
-            late.push(Finding { rule: Rule::Notice, duration: after, evidence });
-        }
-    }
-    (late, shortest)
+/// The result of [`check`].
+pub(crate) struct Notifications {
+    /// One finding for each holder that was notified too late.
+    pub(crate) late: Vec<Finding>,
+    /// The shortest time from a notification to the next grant. Negative if the grant came first.
+    pub(crate) shortest_notice_ms: Option<i64>,
 }
 
-fn was_stopped(history: &History, process: u32, from: BootTime, until: BootTime) -> bool {
-    let mut stops = history.processes().iter().filter(|event| event.process == process);
-    stops.any(|event| event.became == Became::Stopped && from <= event.at && event.at <= until)
+/// Compares the time of each loss notification with that of the next grant.
+pub(crate) fn check(history: &History, holds_by_lock: &HashMap<&LockName, Vec<Hold>>) -> Notifications {
+    let mut late = Vec::new();
+    let mut notices_ms = Vec::new();
+    for loss in history.events().iter().filter(|event| event.what == What::Lost) {
+        let holds = holds_by_lock.get(&loss.name).map(Vec::as_slice).unwrap_or_default();
+        let Some(index) = holds.iter().position(|hold| hold.op == loss.op) else { continue };
+        let lost = &holds[index];
+        let Some(next) = holds.get(index + 1) else { continue };
+
+        // A paused process cannot be notified. Its deadline counts instead, since it would have known by then.
+        let notified = if was_paused(history, loss.process(), lost.granted, loss.at) { lost.end } else { loss.at };
+        // `since` saturates, so at least one of these two is zero.
+        let early_by = next.granted.since(notified);
+        let late_by = notified.since(next.granted);
+        notices_ms.push(millis(early_by) - millis(late_by));
+
+        if late_by > TOLERANCE {
+            let evidence = history
+                .events()
+                .iter()
+                .filter(|event| event.at <= loss.at)
+                .filter(|event| event.op == loss.op || event.op == next.op)
+                .map(|event| Line::from(event.clone()))
+                .collect();
+            late.push(Finding { rule: Rule::Notice, duration: late_by, evidence });
+        }
+    }
+    Notifications { late, shortest_notice_ms: notices_ms.into_iter().min() }
+}
+
+fn was_paused(history: &History, process: u32, from: BootTime, until: BootTime) -> bool {
+    let mut events = history.processes().iter().filter(|event| event.process == process);
+    events.any(|event| event.became == Became::Stopped && from <= event.at && event.at <= until)
 }
 
 fn millis(time: Duration) -> i64 {

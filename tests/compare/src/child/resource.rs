@@ -1,99 +1,117 @@
-//! The protected resource: a process of its own that keeps numbers. No fault ever reaches it.
+//! The protected resource: a separate process with a counter for each lock and fencing mode. It has no faults.
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
-use lock_core::{Clock, FencingToken, LockName};
+use lock_core::{Clock, FencingToken, LockGuard, LockName};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 
-use crate::trial_log::{Deed, Effect, Fence, Line, Said, say};
+use super::protocol::{Message, send_to_parent};
+use crate::trial_log::{Access, Effect, Fence, Line};
 
-/// What somebody wants to do.
 #[derive(Debug, Serialize, Deserialize)]
 struct Request {
     name: LockName,
     fence: Fence,
+    /// The acquisition under which the request is made.
     op: u64,
     token: FencingToken,
-    /// What to write; to read, if nothing.
-    value: Option<u64>,
+    operation: Operation,
 }
 
-/// One number, and the highest token that was shown to it.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) enum Operation {
+    Read,
+    Write(u64),
+}
+
 #[derive(Default)]
-struct Number {
+struct Counter {
     value: u64,
-    highest: Option<FencingToken>,
+    /// The highest fencing token that has been checked.
+    highest_token: Option<FencingToken>,
 }
 
-/// Somebody's way to the resource.
-pub(crate) struct Resource(Mutex<BufReader<TcpStream>>);
+type Counters = HashMap<(LockName, Fence), Counter>;
 
-/// Serves until the process ends.
-pub(crate) async fn serve() -> io::Result<()> {
+/// Serves requests until the process is killed.
+pub(super) async fn serve() -> io::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
-    say(&Said::Listens(listener.local_addr()?));
-    let numbers = std::sync::Arc::new(Mutex::new(HashMap::<(LockName, Fence), Number>::new()));
+    send_to_parent(&Message::Listening(listener.local_addr()?));
+    let counters = Arc::new(Mutex::new(Counters::new()));
     loop {
-        let mut client = BufReader::new(listener.accept().await?.0);
-        let numbers = std::sync::Arc::clone(&numbers);
-        tokio::spawn(async move {
-            while let Ok(request) = read::<Request>(&mut client).await {
-                let mut numbers = numbers.lock().await;
-                let number = numbers.entry((request.name.clone(), request.fence)).or_default();
-                let deed = number.does(&request);
-                let Request { name, fence, op, .. } = request;
-                // Under the lock, so that the lines are in the order of the writes.
-                say(&Said::Told(Line::Effect(Effect { at: Clock::system().now(), name, fence, op, deed })));
-                drop(numbers);
-                if write(&mut client, &deed).await.is_err() {
-                    break;
-                }
-            }
-        });
+        let (stream, _) = listener.accept().await?;
+        tokio::spawn(serve_client(BufReader::new(stream), Arc::clone(&counters)));
     }
 }
 
-impl Number {
-    fn does(&mut self, request: &Request) -> Deed {
+async fn serve_client(mut client: BufReader<TcpStream>, counters: Arc<Mutex<Counters>>) {
+    while let Ok(request) = read::<Request>(&mut client).await {
+        let mut counters = counters.lock().await;
+        let counter = counters.entry((request.name.clone(), request.fence)).or_default();
+        let access = counter.apply(&request);
+        let Request { name, fence, op, .. } = request;
+        let effect = Effect { at: Clock::system().now(), name, fence, op, deed: access };
+        // Log before unlocking, so that the log has the accesses in their true order.
+        send_to_parent(&Message::Log(Line::Effect(effect)));
+        drop(counters);
+
+        if write(&mut client, &access).await.is_err() {
+            break;
+        }
+    }
+}
+
+impl Counter {
+    fn apply(&mut self, request: &Request) -> Access {
+        let is_write = matches!(request.operation, Operation::Write(_));
         let is_checked = match request.fence {
             Fence::None => false,
-            Fence::Writes => request.value.is_some(),
+            Fence::Writes => is_write,
             Fence::ReadsAndWrites => true,
         };
         if is_checked {
-            if self.highest > Some(request.token) {
-                return if request.value.is_some() { Deed::WriteRefused } else { Deed::ReadRefused };
+            if self.highest_token.is_some_and(|highest| request.token < highest) {
+                return if is_write { Access::WriteRefused } else { Access::ReadRefused };
             }
-            self.highest = Some(request.token);
+            self.highest_token = Some(request.token);
         }
-        match request.value {
-            Some(value) => {
+        match request.operation {
+            Operation::Read => Access::Read(self.value),
+            Operation::Write(value) => {
                 self.value = value;
-                Deed::Written(value)
+                Access::Written(value)
             }
-            None => Deed::Read(self.value),
         }
     }
 }
 
-impl Resource {
-    pub(crate) async fn at(address: SocketAddr) -> io::Result<Self> {
-        Ok(Self(Mutex::new(BufReader::new(TcpStream::connect(address).await?))))
+/// A worker's connection to the resource.
+pub(super) struct ResourceClient {
+    stream: Mutex<BufReader<TcpStream>>,
+}
+
+impl ResourceClient {
+    pub(super) async fn connect(address: SocketAddr) -> io::Result<Self> {
+        let stream = TcpStream::connect(address).await?;
+        Ok(Self { stream: Mutex::new(BufReader::new(stream)) })
     }
 
-    /// Reads the number, or writes it where there's a `value`.
-    pub(crate) async fn asks(
+    /// Accesses the counter of the guard's lock that has the mode `fence`. `op` identifies the acquisition in the log.
+    pub(super) async fn request(
         &self,
+        guard: &LockGuard,
+        op: u64,
         fence: Fence,
-        value: Option<u64>,
-        (name, op, token): (&LockName, u64, FencingToken),
-    ) -> io::Result<Deed> {
-        let mut stream = self.0.lock().await;
-        write(&mut stream, &Request { name: name.clone(), fence, op, token, value }).await?;
+        operation: Operation,
+    ) -> io::Result<Access> {
+        let request = Request { name: guard.name().clone(), fence, op, token: guard.token(), operation };
+        let mut stream = self.stream.lock().await;
+        write(&mut stream, &request).await?;
         read(&mut stream).await
     }
 }
@@ -104,6 +122,6 @@ async fn read<T: for<'a> Deserialize<'a>>(from: &mut BufReader<TcpStream>) -> io
     Ok(serde_json::from_str(&line)?)
 }
 
-async fn write(to: &mut BufReader<TcpStream>, what: &impl Serialize) -> io::Result<()> {
-    to.write_all((serde_json::to_string(what)? + "\n").as_bytes()).await
+async fn write(to: &mut BufReader<TcpStream>, message: &impl Serialize) -> io::Result<()> {
+    to.write_all((serde_json::to_string(message)? + "\n").as_bytes()).await
 }

@@ -9,13 +9,18 @@ use lock_conformance::{Event, What};
 use lock_core::{BootTime, Clock, Lock, LockClient, LockGuard, LossReason, Mode, PeriodicRun};
 use tokio::time::{sleep, timeout};
 
-use crate::child::resource::Resource;
-use crate::trial_log::{Deed, Effect, Fence, Line, Said, say};
+use super::protocol::{Message, send_to_parent};
+use super::resource::{Operation, ResourceClient};
+use crate::trial_log::{Access, Effect, Fence, Line};
 
 /// How often a holder checks its lease. A shorter overlap of two holders can go unnoticed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A loop that uses one lock or primitive. Every worker runs the same tasks, so each has a competitor in every other.
+const SHORT_TASKS: usize = 4;
+const LONG_TASKS: usize = 24;
+const READ_WRITE_TASKS: usize = 3;
+
+/// A loop that uses one lock or primitive. All workers run the same tasks, and so compete for the same locks.
 #[derive(Clone, Copy)]
 enum Task {
     /// Holds a lock briefly, so that faults find requests in flight.
@@ -28,26 +33,31 @@ enum Task {
     Job,
 }
 
-pub(crate) struct Workload {
+pub(super) struct Workload {
     client: LockClient,
-    resource: Resource,
+    resource: ResourceClient,
     ttl: Duration,
     /// The number of the next acquisition, with the worker's number in the upper half.
     next_op: AtomicU64,
 }
 
 impl Workload {
-    pub(crate) fn new(number: u32, client: LockClient, resource: Resource, ttl: Duration) -> Self {
+    pub(super) fn new(number: u32, client: LockClient, resource: ResourceClient, ttl: Duration) -> Self {
         Self { client, resource, ttl, next_op: AtomicU64::new(u64::from(number) << u32::BITS) }
     }
 
     /// Returns only if the resource fails.
-    pub(crate) async fn run(&self, seed: u64) -> io::Result<()> {
+    pub(super) async fn run(&self, seed: u64) -> io::Result<()> {
         let capabilities = self.client.capabilities();
         let mut tasks = vec![Task::Permit, Task::Set];
-        tasks.extend((0..4).map(Task::Short).chain((0..24).map(Task::Long)));
-        tasks.extend((0..3).map(Task::ReadWrite).filter(|_| capabilities.can_share));
-        tasks.extend(capabilities.has_watermarks.then_some(Task::Job));
+        tasks.extend((0..SHORT_TASKS).map(Task::Short));
+        tasks.extend((0..LONG_TASKS).map(Task::Long));
+        if capabilities.can_share {
+            tasks.extend((0..READ_WRITE_TASKS).map(Task::ReadWrite));
+        }
+        if capabilities.has_watermarks {
+            tasks.push(Task::Job);
+        }
         let mut rng = Rng::with_seed(seed);
         try_join_all(tasks.into_iter().map(|task| self.repeat(task, rng.fork()))).await.map(drop)
     }
@@ -55,12 +65,12 @@ impl Workload {
     async fn repeat(&self, task: Task, mut rng: Rng) -> io::Result<()> {
         loop {
             sleep(self.ttl.mul_f64(rng.f64() / 10.0)).await;
-            let longest = match task {
+            let max_ttls = match task {
                 Task::Long(_) => 2.5,
                 Task::Short(_) | Task::Job => 0.05,
                 Task::ReadWrite(_) | Task::Permit | Task::Set => rng.f64(),
             };
-            let time = self.ttl.mul_f64(rng.f64() * longest);
+            let time = self.ttl.mul_f64(rng.f64() * max_ttls);
             if let Task::Job = task {
                 self.run_job(time).await?;
                 continue;
@@ -70,7 +80,7 @@ impl Workload {
             let requested = now();
             if let Ok(Ok(guards)) = timeout(cancel_after, self.acquire(task, &mut rng)).await {
                 try_join_all(guards.iter().map(|guard| self.hold(guard, requested, time, None))).await?;
-                // The others are released by their guards, in the background.
+                // Release explicitly half of the time. Otherwise, dropping the guards releases in the background.
                 if rng.bool() {
                     join_all(guards.iter().map(LockGuard::release)).await;
                 }
@@ -83,8 +93,11 @@ impl Workload {
         let lock = match task {
             Task::Short(number) => self.lock(&format!("short/{number}")),
             Task::Long(number) => self.lock(&format!("long/{number}")),
-            Task::ReadWrite(number) if rng.u8(..3) == 0 => self.lock(&format!("shared/{number}")),
-            Task::ReadWrite(number) => self.lock(&format!("shared/{number}")).shared(),
+            Task::ReadWrite(number) => {
+                let is_writer = rng.u8(..3) == 0;
+                let lock = self.lock(&format!("shared/{number}"));
+                if is_writer { lock } else { lock.shared() }
+            }
             Task::Job => self.lock("job"),
             Task::Permit => {
                 let semaphore = self.client.semaphore("permits", 2).ttl(self.ttl).wait(wait);
@@ -106,7 +119,8 @@ impl Workload {
             && run.record_start(&guard).await.is_ok()
         {
             // Two digits fit into a timeline, and a round has fewer periods.
-            self.hold(&guard, requested, time, Some(run.start() / period % 100)).await?;
+            let period_number = run.start() / period % 100;
+            self.hold(&guard, requested, time, Some(period_number)).await?;
         }
         Ok(())
     }
@@ -127,8 +141,9 @@ impl Workload {
         period: Option<u64>,
     ) -> io::Result<()> {
         let op = self.next_op.fetch_add(1, Ordering::Relaxed);
-        let record = |at, what| say(&Said::Told(Event::new(at, op, guard.name().clone(), what).into()));
-        let access = |value| self.resource.asks(Fence::ReadsAndWrites, value, (guard.name(), op, guard.token()));
+        let record = |at, what| send_to_parent(&Message::Log(Event::new(at, op, guard.name().clone(), what).into()));
+        let access = |operation| self.resource.request(guard, op, Fence::ReadsAndWrites, operation);
+
         let lease = guard.lease();
         let granted = now();
         let mut until = lease.deadline();
@@ -138,13 +153,14 @@ impl Workload {
         let is_reader = guard.mode() == Mode::Shared;
         record(requested, if is_reader { What::AsksShared } else { What::Asks });
         record(granted, What::Granted { token: guard.token(), until });
-        let mut unwritten = None;
+
+        let mut pending_write = None;
         if let Some(period) = period {
             let name = guard.name().clone();
-            let run = Effect { at: granted, name, fence: Fence::None, op, deed: Deed::Written(period) };
-            say(&Said::Told(Line::Effect(run)));
-        } else if !is_reader && let Deed::Read(value) = access(None).await? {
-            unwritten = Some(value + 1);
+            let run = Effect { at: granted, name, fence: Fence::None, op, deed: Access::Written(period) };
+            send_to_parent(&Message::Log(Line::Effect(run)));
+        } else if !is_reader && let Access::Read(value) = access(Operation::Read).await? {
+            pending_write = Some(value + 1);
         }
 
         let mut last_held = granted;
@@ -163,15 +179,16 @@ impl Workload {
             }
             if checked < granted + time {
                 sleep(CHECK_INTERVAL).await;
-            } else if unwritten.is_some() {
-                access(unwritten.take()).await?;
+            } else if let Some(value) = pending_write {
+                pending_write = None;
+                access(Operation::Write(value)).await?;
             } else {
                 record(checked, What::Releases);
                 break;
             }
         }
-        if unwritten.is_some() {
-            access(unwritten).await?;
+        if let Some(value) = pending_write {
+            access(Operation::Write(value)).await?;
         }
         Ok(())
     }

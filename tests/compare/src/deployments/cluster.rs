@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::redis::{primary_probe, replication_commands, save};
 use super::{Deployment, Starting};
-use crate::error::{Played, Trouble};
+use crate::error::{TrialError, TrialResult};
 use crate::servers::Servers;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
@@ -20,6 +20,7 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
 };
 
 const SHARDS: usize = 3;
+const REPLICAS_PER_SHARD: usize = 1;
 
 /// With this prefix, the lock of the scenarios is on the first node.
 const PREFIX: &str = "locks:";
@@ -35,7 +36,7 @@ fn start(timing: &'static [&'static str]) -> Starting {
     Box::pin(async move {
         let clocks = WallClocks::new(2 * SHARDS)?;
         let customize = |setup: Setup, index| clocks.for_server(setup.with_args(timing).with_persistent_files(), index);
-        let cluster = RedisCluster::start(SHARDS, 1, customize).await?;
+        let cluster = RedisCluster::start(SHARDS, REPLICAS_PER_SHARD, customize).await?;
         Ok(Box::new(Sharded { cluster, clocks, migrations: 0.into() }) as _)
     })
 }
@@ -47,12 +48,17 @@ struct Sharded {
     migrations: AtomicUsize,
 }
 
+/// The indexes of a shard's two servers.
+struct ShardRoles {
+    primary: usize,
+    replica: usize,
+}
+
 impl Sharded {
-    /// Returns the primary of a shard, and its replica.
-    async fn roles(&self, shard: usize) -> (usize, usize) {
-        let second = shard + SHARDS;
-        let is_promoted = primary_probe().succeeds(self.all()[second].address()).await;
-        if is_promoted { (second, shard) } else { (shard, second) }
+    async fn roles(&self, shard: usize) -> ShardRoles {
+        let initial = ShardRoles { primary: shard, replica: shard + SHARDS };
+        let has_failed_over = primary_probe().succeeds(self.all()[initial.replica].address()).await;
+        if has_failed_over { ShardRoles { primary: initial.replica, replica: initial.primary } } else { initial }
     }
 }
 
@@ -90,34 +96,38 @@ impl Servers for Sharded {
         true
     }
 
-    async fn save(&self) -> Played {
+    async fn save(&self) -> TrialResult {
         save(self.all()).await
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
         Ok(self.clocks.set_offset(server, seconds)?)
     }
 
-    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> TrialResult {
         for command in replication_commands(is_partitioned) {
             self.cluster.command(server, command).await?;
         }
         Ok(())
     }
 
-    async fn migrate_slots(&self, time: Duration) -> Played {
+    async fn migrate_slots(&self, time: Duration) -> TrialResult {
         let shard = self.migrations.fetch_add(1, Ordering::Relaxed);
-        let (from, _) = self.roles(shard % SHARDS).await;
-        let (to, _) = self.roles((shard + 1) % SHARDS).await;
+        let from = self.roles(shard % SHARDS).await.primary;
+        let to = self.roles((shard + 1) % SHARDS).await.primary;
+
         let mut slots = Vec::new();
         let keys = self.cluster.command(from, &format!("KEYS {PREFIX}[a-z]*")).await?;
         for key in keys.lines().filter(|line| line.starts_with(PREFIX)) {
             let response = self.cluster.command(from, &format!("CLUSTER KEYSLOT {key}")).await?;
-            slots.extend(response.trim().trim_start_matches(':').parse::<u16>());
+            if let Ok(slot) = response.trim().trim_start_matches(':').parse::<u16>() {
+                slots.push(slot);
+            }
         }
         if slots.is_empty() {
-            return Err(Trouble::NotApplicable("the shard has no locks"));
+            return Err(TrialError::NotApplicable("the shard has no locks"));
         }
+
         join_all(slots.into_iter().map(async |slot| {
             self.cluster.begin_migration(slot, from, to).await;
             sleep(time / 2).await;
@@ -129,31 +139,34 @@ impl Servers for Sharded {
         Ok(())
     }
 
-    async fn stop_replication(&self) -> Played<bool> {
-        self.set_partitioned(0, true).await.map(|()| true)
+    async fn stop_replication(&self) -> TrialResult<bool> {
+        self.set_partitioned(0, true).await?;
+        Ok(true)
     }
 
-    async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+    async fn fail_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         self.kill(0)?;
-        self.cluster.wait_for_primary(SHARDS, 0).await;
-        // Without it, the new primary has no replica to confirm a grant.
+        // The replicas follow the primaries in the list of servers.
+        let first_replica = SHARDS;
+        self.cluster.wait_for_primary(first_replica, 0).await;
+        // The new primary needs the old one as its replica, to confirm grants.
         self.all()[0].restart(Data::Kept).await?;
         Ok(None)
     }
 
-    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        let (_, replica) = self.roles(0).await;
+    async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
+        let replica = self.roles(0).await.replica;
         self.cluster.wait_until(replica, "CLUSTER FAILOVER", |response| response.starts_with("+OK")).await;
         self.cluster.wait_for_primary(replica, 0).await;
         Ok(None)
     }
 
-    async fn restart(&self, servers: &[usize]) -> Played {
+    async fn restart(&self, servers: &[usize]) -> TrialResult {
         for server in servers {
             self.all()[*server].restart(Data::Kept).await?;
         }
         // A restarted primary refuses writes for 2 s. After a failover it is a replica, and this times out.
-        let _ = timeout(RECOVERY_TTL / 2, self.cluster.wait_for_primary(0, 1)).await;
+        let _ = timeout(RECOVERY_TTL / 2, self.cluster.wait_for_primary(0, REPLICAS_PER_SHARD)).await;
         Ok(())
     }
 }

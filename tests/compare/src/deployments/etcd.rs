@@ -5,8 +5,8 @@ use etcd_client::Client;
 use lock_core::async_trait;
 use lock_lab::{ETCD, PeerNetwork, Probe, Server};
 
-use super::{Deployment, redlock};
-use crate::error::{Played, Trouble};
+use super::{Deployment, multi_host_url};
+use crate::error::{TrialError, TrialResult};
 use crate::servers::Servers;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
@@ -42,7 +42,7 @@ impl Servers for Cluster {
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
-        redlock::url("etcd", addresses)
+        multi_host_url("etcd", addresses)
     }
 
     fn leader_says(&self) -> Option<Probe> {
@@ -53,13 +53,13 @@ impl Servers for Cluster {
         Some(Duration::from_secs(9))
     }
 
-    fn set_clock_offset(&self, _: usize, _: i64) -> Played {
-        Err(Trouble::NotApplicable(
+    fn set_clock_offset(&self, _: usize, _: i64) -> TrialResult {
+        Err(TrialError::NotApplicable(
             "its leases use a monotonic clock, and the tests cannot set the wall clock of a Go program",
         ))
     }
 
-    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> TrialResult {
         if is_partitioned {
             self.network.partition(server)
         } else {
@@ -68,13 +68,14 @@ impl Servers for Cluster {
         Ok(())
     }
 
-    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+    async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         let leader = self.leader().await?;
-        let connect =
-            async |server: usize| Client::connect([self.servers[server % 3].address().to_string()], None).await;
+        let successor = (leader + 1) % self.servers.len();
+        let connect = async |server: usize| Client::connect([self.servers[server].address().to_string()], None).await;
         let transfer = async {
-            let successor = connect(leader + 1).await?.status().await?.header().map_or(0, |header| header.member_id());
-            connect(leader).await?.move_leader(successor).await
+            let status = connect(successor).await?.status().await?;
+            let successor_id = status.header().map_or(0, |header| header.member_id());
+            connect(leader).await?.move_leader(successor_id).await
         };
         transfer.await.map_err(std::io::Error::other)?;
         Ok(None)

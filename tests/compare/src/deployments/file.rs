@@ -5,18 +5,20 @@ use lock_lab::Server;
 use tempfile::TempDir;
 
 use super::Deployment;
-use crate::error::{Played, Trouble};
+use crate::error::{TrialError, TrialResult};
 use crate::servers::Servers;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "file",
     about: "lock files in a local directory",
     program: None,
-    start: || Box::pin(async { Ok(Box::new(Directory(TempDir::new()?)) as _) }),
+    start: || Box::pin(async { Ok(Box::new(Directory { root: TempDir::new()? }) as _) }),
 };
 
 #[derive(Debug)]
-struct Directory(TempDir);
+struct Directory {
+    root: TempDir,
+}
 
 impl Servers for Directory {
     fn all(&self) -> &[Server] {
@@ -24,14 +26,14 @@ impl Servers for Directory {
     }
 
     fn url(&self, _: &[SocketAddr]) -> String {
-        format!("file:{}", self.0.path().join("locks").display())
+        format!("file:{}", self.root.path().join("locks").display())
     }
 
-    fn set_clock_offset(&self, _: usize, _: i64) -> Played {
-        Err(Trouble::NotApplicable("it has no server"))
+    fn set_clock_offset(&self, _: usize, _: i64) -> TrialResult {
+        Err(TrialError::NotApplicable("it has no server"))
     }
 
     fn data_directories(&self) -> Vec<PathBuf> {
-        vec![self.0.path().join("locks")]
+        vec![self.root.path().join("locks")]
     }
 }

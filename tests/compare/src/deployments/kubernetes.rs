@@ -7,7 +7,7 @@ use lock_lab::{ControlPlane, Data, KUBE_APISERVER, Server};
 use lock_matrix::DateShift;
 
 use super::{Deployment, etcd};
-use crate::error::{Played, Trouble};
+use crate::error::{TrialError, TrialResult};
 use crate::servers::{Servers, wait_for_leader};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
@@ -27,13 +27,15 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
 pub(super) const TAKEOVER: Deployment =
     Deployment { name: "kubernetes-takeover", about: "kubernetes with a takeover_delay", ..DEPLOYMENT };
 
-/// The etcd members follow these.
+/// The number of API servers. They come first in the list of servers, followed by the etcd members.
 const API_SERVERS: usize = 2;
+const ETCD_MEMBERS: usize = 3;
 
 /// Clients use the first API server until a failover moves them to the second, as a virtual IP address would.
 #[derive(Debug)]
 struct Cluster {
     plane: ControlPlane,
+    /// A proxy for each API server, which simulates its clock by shifting the `Date` header.
     dates: [DateShift; API_SERVERS],
 }
 
@@ -55,7 +57,10 @@ impl Servers for Cluster {
     }
 
     fn client_address(&self, server: usize) -> SocketAddr {
-        self.dates.get(server).map_or(self.all()[server].address(), |dates| dates.address)
+        match self.dates.get(server) {
+            Some(proxy) => proxy.address,
+            None => self.all()[server].address(),
+        }
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
@@ -78,14 +83,15 @@ impl Servers for Cluster {
         Some(Duration::from_secs(15))
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
-        let dates = self.dates.get(server).ok_or(Trouble::NotApplicable("no lock expires by the clock of etcd"))?;
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
+        let dates = self.dates.get(server).ok_or(TrialError::NotApplicable("no lock expires by the clock of etcd"))?;
         dates.set_offset(seconds);
         Ok(())
     }
 
-    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
-        let member = server.checked_sub(API_SERVERS).ok_or(Trouble::NotApplicable("API servers do not replicate"))?;
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> TrialResult {
+        let member =
+            server.checked_sub(API_SERVERS).ok_or(TrialError::NotApplicable("API servers do not replicate"))?;
         if is_partitioned {
             self.plane.network.partition(member)
         } else {
@@ -94,27 +100,27 @@ impl Servers for Cluster {
         Ok(())
     }
 
-    async fn elected_leader(&self) -> Played<Option<usize>> {
+    async fn elected_leader(&self) -> TrialResult<Option<usize>> {
         Ok(Some(API_SERVERS + self.leading_member().await))
     }
 
-    async fn majority(&self) -> Played<Vec<usize>> {
+    async fn majority(&self) -> TrialResult<Vec<usize>> {
         let leader = self.leading_member().await;
-        Ok(vec![API_SERVERS + leader, API_SERVERS + (leader + 1) % 3])
+        Ok(vec![API_SERVERS + leader, API_SERVERS + (leader + 1) % ETCD_MEMBERS])
     }
 
     /// Kills the API server that is in use and etcd's leader, as if they had shared a host.
-    async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+    async fn fail_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         self.kill(API_SERVERS + self.leading_member().await)?;
         self.kill(0)?;
         self.hand_over().await
     }
 
-    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+    async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         Ok(Some(vec![self.client_address(1)]))
     }
 
-    async fn restart(&self, servers: &[usize]) -> Played {
+    async fn restart(&self, servers: &[usize]) -> TrialResult {
         let (api_servers, members): (Vec<usize>, Vec<usize>) = servers.iter().partition(|index| **index < API_SERVERS);
         try_join_all(members.iter().map(|index| self.all()[*index].restart(Data::Kept))).await?;
         try_join_all(api_servers.iter().map(|index| self.all()[*index].restart(Data::Kept))).await?;

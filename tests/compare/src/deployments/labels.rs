@@ -6,9 +6,10 @@ pub(crate) struct Label {
     pub(crate) backend: &'static str,
     /// A URL with the options of the deployment, for the default TTL.
     pub(crate) url: &'static str,
-    /// What else distinguishes it from the backend's defaults, apart from a takeover delay.
+    /// What else distinguishes the deployment from the backend's defaults, apart from a takeover delay.
     pub(crate) servers: &'static str,
-    /// Whether the picture shows it: each backend's defaults and its safest settings, and a peer.
+    /// Whether the summary's SVG shows the deployment. It shows each backend's defaults and safest settings, and a
+    /// peer.
     pub(crate) is_featured: bool,
 }
 

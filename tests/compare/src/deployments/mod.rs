@@ -1,11 +1,12 @@
-//! The lock services that are compared, one file each: what is started for it, and which faults it can have.
+//! The lock services that are compared. Each file starts the servers of one service and injects faults into them.
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use lock_lab::{Program, REDIS_DURABLE};
 
 use crate::DEFAULT_TTL;
-use crate::error::Played;
+use crate::error::TrialResult;
 use crate::profile::Profile;
 use crate::servers::Servers;
 
@@ -75,11 +76,22 @@ pub struct Deployment {
     /// The server program that must be installed, if any.
     pub program: Option<Program>,
     /// Starts the servers and waits until they can grant locks.
-    pub start: fn() -> BoxFuture<'static, Played<Box<dyn Servers>>>,
+    pub start: fn() -> BoxFuture<'static, TrialResult<Box<dyn Servers>>>,
 }
 
 /// Servers that are being started.
-pub(crate) type Starting = BoxFuture<'static, Played<Box<dyn Servers>>>;
+pub(crate) type Starting = BoxFuture<'static, TrialResult<Box<dyn Servers>>>;
+
+/// Whether a SQL primary waits for its replica before it acknowledges a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ReplicationMode {
+    Asynchronous,
+    Synchronous,
+}
+
+/// The indexes of the servers in a deployment with one replica, by their initial roles.
+pub(crate) const PRIMARY: usize = 0;
+pub(crate) const REPLICA: usize = 1;
 
 impl Deployment {
     pub(crate) fn has_takeover_delay(&self) -> bool {
@@ -112,11 +124,16 @@ impl Deployment {
 }
 
 /// Returns `servers` once their first lock delay has ended.
-async fn after_lock_delay(servers: impl Servers + 'static) -> Played<Box<dyn Servers>> {
-    let first_grant =
-        async { lock_config::connect(&servers.direct_url()).await?.lock("first").run(async |_| ()).await };
-    first_grant.await.map_err(std::io::Error::other)?;
+async fn after_lock_delay(servers: impl Servers + 'static) -> TrialResult<Box<dyn Servers>> {
+    let client = lock_config::connect(&servers.direct_url()).await.map_err(std::io::Error::other)?;
+    client.lock("first").run(async |_| ()).await.map_err(std::io::Error::other)?;
     Ok(Box::new(servers))
+}
+
+/// Returns a URL that lists several servers.
+fn multi_host_url(scheme: &str, addresses: &[SocketAddr]) -> String {
+    let hosts: Vec<_> = addresses.iter().map(SocketAddr::to_string).collect();
+    format!("{scheme}://{}", hosts.join(","))
 }
 
 pub(crate) fn deployment(name: &str) -> Option<&'static Deployment> {

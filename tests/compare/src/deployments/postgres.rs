@@ -7,22 +7,22 @@ use lock_lab::{POSTGRES, Probe, Relay, Server, WallClocks, postgres, postgres_st
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use super::Deployment;
-use crate::error::Played;
+use super::{Deployment, PRIMARY, REPLICA, ReplicationMode};
+use crate::error::TrialResult;
 use crate::servers::Servers;
 
 pub(super) const ASYNCHRONOUS: Deployment = Deployment {
     name: "postgres",
     about: "PostgreSQL primary with synchronous_commit=off, and an asynchronous standby that is promoted on failover",
     program: Some(POSTGRES),
-    start: || Box::pin(async { Ok(Box::new(Replicated::start(false).await?) as _) }),
+    start: || Box::pin(async { Ok(Box::new(Replicated::start(ReplicationMode::Asynchronous).await?) as _) }),
 };
 
 pub(super) const SYNCHRONOUS: Deployment = Deployment {
     name: "postgres-sync",
     about: "the same with a synchronous standby",
     program: Some(POSTGRES),
-    start: || Box::pin(async { Ok(Box::new(Replicated::start(true).await?) as _) }),
+    start: || Box::pin(async { Ok(Box::new(Replicated::start(ReplicationMode::Synchronous).await?) as _) }),
 };
 
 pub(super) const TAKEOVER: Deployment =
@@ -30,7 +30,6 @@ pub(super) const TAKEOVER: Deployment =
 
 #[derive(Debug)]
 struct Replicated {
-    /// The primary first.
     servers: [Server; 2],
     replication: Relay,
     clocks: WallClocks,
@@ -38,19 +37,21 @@ struct Replicated {
 }
 
 impl Replicated {
-    async fn start(is_synchronous: bool) -> Played<Self> {
+    async fn start(mode: ReplicationMode) -> TrialResult<Self> {
+        let is_synchronous = mode == ReplicationMode::Synchronous;
         let clocks = WallClocks::new(2)?;
         let standby_names = format!("synchronous_standby_names={}", if is_synchronous { "standby" } else { "" });
         let settings = ["-c", "synchronous_commit=off", "-c", &standby_names];
-        let primary = Server::start(|port| clocks.for_server(postgres(port).with_args(settings), 0)).await?;
+        let primary = Server::start(|port| clocks.for_server(postgres(port).with_args(settings), PRIMARY)).await?;
         let replication = Relay::to(primary.address()).await?;
-        let standby = Server::start(|port| clocks.for_server(postgres_standby(port, replication.address()), 1)).await?;
+        let standby =
+            Server::start(|port| clocks.for_server(postgres_standby(port, replication.address()), REPLICA)).await?;
         wait_for_standby(&primary).await?;
         Ok(Self { servers: [primary, standby], replication, clocks, is_synchronous })
     }
 }
 
-async fn wait_for_standby(primary: &Server) -> Played {
+async fn wait_for_standby(primary: &Server) -> TrialResult {
     let sql = "SELECT FROM pg_stat_replication WHERE replay_lsn >= pg_current_wal_flush_lsn()";
     while query(primary, &format!("SELECT EXISTS ({sql})")).await? != "t" {
         sleep(Duration::from_millis(20)).await;
@@ -73,7 +74,7 @@ impl Servers for Replicated {
     }
 
     fn addresses(&self) -> Vec<SocketAddr> {
-        vec![self.servers[0].address()]
+        vec![self.servers[PRIMARY].address()]
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
@@ -84,7 +85,7 @@ impl Servers for Replicated {
         Some(Duration::from_secs(6))
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
         Ok(self.clocks.set_offset(server, seconds)?)
     }
 
@@ -93,11 +94,15 @@ impl Servers for Replicated {
     }
 
     fn primary_probe(&self) -> Option<Probe> {
-        // A startup message and a Terminate message. PostgreSQL reports the parameter since version 14.
-        Some(Probe::new("\0\0\0\x17\0\x03\0\0user\0postgres\0\0X\0\0\0\x04", "in_hot_standby\0off"))
+        // The length (23 bytes), the protocol version (3.0), and a list of parameters that ends with a zero byte.
+        const STARTUP: &str = concat!("\0\0\0\x17", "\0\x03\0\0", "user\0postgres\0", "\0");
+        // The message type, and the length (4 bytes).
+        const TERMINATE: &str = concat!("X", "\0\0\0\x04");
+        // Since version 14, PostgreSQL reports `in_hot_standby` to each new session.
+        Some(Probe::new([STARTUP, TERMINATE].concat(), "in_hot_standby\0off"))
     }
 
-    async fn set_partitioned(&self, _: usize, is_partitioned: bool) -> Played {
+    async fn set_partitioned(&self, _: usize, is_partitioned: bool) -> TrialResult {
         if is_partitioned {
             self.replication.black_hole()
         } else {
@@ -106,21 +111,21 @@ impl Servers for Replicated {
         Ok(())
     }
 
-    async fn stop_replication(&self) -> Played<bool> {
+    async fn stop_replication(&self) -> TrialResult<bool> {
         // A release does not wait for its commit, and the standby receives only what has been flushed.
-        query(&self.servers[0], "CHECKPOINT").await?;
-        wait_for_standby(&self.servers[0]).await?;
+        query(&self.servers[PRIMARY], "CHECKPOINT").await?;
+        wait_for_standby(&self.servers[PRIMARY]).await?;
         self.replication.black_hole();
         Ok(true)
     }
 
-    async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        self.kill(0)?;
+    async fn fail_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
+        self.kill(PRIMARY)?;
         self.hand_over().await
     }
 
-    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        query(&self.servers[1], "SELECT pg_promote()").await?;
-        Ok(Some(vec![self.servers[1].address()]))
+    async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
+        query(&self.servers[REPLICA], "SELECT pg_promote()").await?;
+        Ok(Some(vec![self.servers[REPLICA].address()]))
     }
 }

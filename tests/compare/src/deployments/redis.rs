@@ -7,14 +7,14 @@ use redis::AsyncConnectionConfig;
 use tokio::time::sleep;
 
 use super::Deployment;
-use crate::error::Played;
+use crate::error::TrialResult;
 use crate::servers::Servers;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "redis",
     about: "single Redis server without persistence",
     program: Some(REDIS),
-    start: || Box::pin(async { Ok(Box::new(One::start("redis").await?) as _) }),
+    start: || Box::pin(async { Ok(Box::new(SingleServer::start("redis").await?) as _) }),
 };
 
 /// Returns a probe that succeeds on a Redis primary.
@@ -39,7 +39,7 @@ pub(super) fn replication_commands(is_stopped: bool) -> &'static [&'static str] 
 }
 
 /// Writes a snapshot on each server, which it loads when it restarts.
-pub(super) async fn save(servers: &[Server]) -> Played {
+pub(super) async fn save(servers: &[Server]) -> TrialResult {
     for server in servers {
         // SAVE fails while the server still sends a snapshot to a new replica.
         let is_idle = Probe::new("INFO persistence\r\nQUIT\r\n", "rdb_bgsave_in_progress:0");
@@ -52,7 +52,7 @@ pub(super) async fn save(servers: &[Server]) -> Played {
 }
 
 /// Runs a command without a timeout, since a busy machine can exceed the client's default.
-pub(super) async fn command(server: &Server, words: &[&str]) -> Played {
+pub(super) async fn command(server: &Server, words: &[&str]) -> TrialResult {
     let client = redis::Client::open(format!("redis://{}", server.address()))?;
     let config = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
     let mut connection = client.get_multiplexed_async_connection_with_config(&config).await?;
@@ -61,19 +61,14 @@ pub(super) async fn command(server: &Server, words: &[&str]) -> Played {
 
 /// One server, for the backend with this scheme.
 #[derive(Debug)]
-pub(super) struct One {
+pub(super) struct SingleServer {
     scheme: &'static str,
     server: [Server; 1],
     clocks: WallClocks,
 }
 
-impl One {
-    /// Starts it.
-    ///
-    /// # Errors
-    ///
-    /// What the system refuses, or why the server doesn't start.
-    pub(super) async fn start(scheme: &'static str) -> Played<Self> {
+impl SingleServer {
+    pub(super) async fn start(scheme: &'static str) -> TrialResult<Self> {
         let clocks = WallClocks::new(1)?;
         let server = [Server::start(|port| clocks.for_server(redis(port), 0)).await?];
         Ok(Self { scheme, server, clocks })
@@ -81,7 +76,7 @@ impl One {
 }
 
 #[async_trait]
-impl Servers for One {
+impl Servers for SingleServer {
     fn all(&self) -> &[Server] {
         &self.server
     }
@@ -90,11 +85,11 @@ impl Servers for One {
         format!("{}://{}", self.scheme, addresses[0])
     }
 
-    async fn save(&self) -> Played {
+    async fn save(&self) -> TrialResult {
         save(&self.server).await
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
         Ok(self.clocks.set_offset(server, seconds)?)
     }
 }

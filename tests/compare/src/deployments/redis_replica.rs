@@ -4,8 +4,8 @@ use std::time::Duration;
 use lock_core::async_trait;
 use lock_lab::{Probe, REDIS, Relay, Server, WallClocks, redis};
 
-use super::{Deployment, Starting, after_lock_delay};
-use crate::error::Played;
+use super::{Deployment, PRIMARY, REPLICA, Starting, after_lock_delay};
+use crate::error::TrialResult;
 use crate::servers::Servers;
 use crate::{DEFAULT_TTL, TTL};
 
@@ -29,7 +29,9 @@ pub(super) fn delayed_with_default_timing() -> Starting {
 
 fn start_delayed(delay: Duration) -> Starting {
     Box::pin(async move {
-        after_lock_delay(Replicated { lock_delay: Some(delay), ..Replicated::start("redis").await? }).await
+        let mut servers = Replicated::start("redis").await?;
+        servers.lock_delay = Some(delay);
+        after_lock_delay(servers).await
     })
 }
 
@@ -38,25 +40,26 @@ fn start_delayed(delay: Duration) -> Starting {
 pub(super) struct Replicated {
     scheme: &'static str,
     lock_delay: Option<Duration>,
-    /// The primary first.
     servers: [Server; 2],
     replication: Relay,
     clocks: WallClocks,
 }
 
 impl Replicated {
-    pub(super) async fn start(scheme: &'static str) -> Played<Self> {
+    pub(super) async fn start(scheme: &'static str) -> TrialResult<Self> {
         let clocks = WallClocks::new(2)?;
-        let primary =
-            Server::start(|port| clocks.for_server(redis(port).with_args(["--repl-diskless-sync-delay", "0"]), 0))
-                .await?;
+        let primary = Server::start(|port| {
+            clocks.for_server(redis(port).with_args(["--repl-diskless-sync-delay", "0"]), PRIMARY)
+        })
+        .await?;
         let replication = Relay::to(primary.address()).await?;
-        let of_primary = ["--replicaof".to_owned(), "127.0.0.1".to_owned(), replication.address().port().to_string()];
-        let is_in_step = Probe::new("INFO replication\r\nQUIT\r\n", "master_link_status:up");
+        let replica_args = ["--replicaof".to_owned(), "127.0.0.1".to_owned(), replication.address().port().to_string()];
+        let is_synchronized = Probe::new("INFO replication\r\nQUIT\r\n", "master_link_status:up");
         let replica = Server::start(|port| {
-            clocks.for_server(redis(port).with_args(of_primary.clone()).with_probe(is_in_step.clone()), 1)
-        });
-        let servers = [primary, replica.await?];
+            clocks.for_server(redis(port).with_args(replica_args.clone()).with_probe(is_synchronized.clone()), REPLICA)
+        })
+        .await?;
+        let servers = [primary, replica];
         Ok(Self { scheme, lock_delay: None, servers, replication, clocks })
     }
 }
@@ -68,7 +71,7 @@ impl Servers for Replicated {
     }
 
     fn addresses(&self) -> Vec<SocketAddr> {
-        vec![self.servers[0].address()]
+        vec![self.servers[PRIMARY].address()]
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
@@ -76,11 +79,11 @@ impl Servers for Replicated {
         format!("{}://{}{options}", self.scheme, addresses[0])
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
         Ok(self.clocks.set_offset(server, seconds)?)
     }
 
-    async fn save(&self) -> Played {
+    async fn save(&self) -> TrialResult {
         super::redis::save(&self.servers).await
     }
 
@@ -88,7 +91,7 @@ impl Servers for Replicated {
         Some(super::redis::primary_probe())
     }
 
-    async fn set_partitioned(&self, _: usize, is_partitioned: bool) -> Played {
+    async fn set_partitioned(&self, _: usize, is_partitioned: bool) -> TrialResult {
         if is_partitioned {
             self.replication.black_hole()
         } else {
@@ -97,22 +100,26 @@ impl Servers for Replicated {
         Ok(())
     }
 
-    async fn restore_primary(&self, server: usize) -> Played {
-        if server == 0 { Ok(()) } else { self.hand_over().await.map(drop) }
+    async fn restore_primary(&self, server: usize) -> TrialResult {
+        // A promoted replica restarts with `--replicaof`, so it has to be promoted again.
+        if server != PRIMARY {
+            self.hand_over().await?;
+        }
+        Ok(())
     }
 
-    async fn stop_replication(&self) -> Played<bool> {
+    async fn stop_replication(&self) -> TrialResult<bool> {
         self.replication.black_hole();
         Ok(true)
     }
 
-    async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        self.kill(0)?;
+    async fn fail_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
+        self.kill(PRIMARY)?;
         self.hand_over().await
     }
 
-    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        super::redis::command(&self.servers[1], &["REPLICAOF", "NO", "ONE"]).await?;
-        Ok(Some(vec![self.servers[1].address()]))
+    async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
+        super::redis::command(&self.servers[REPLICA], &["REPLICAOF", "NO", "ONE"]).await?;
+        Ok(Some(vec![self.servers[REPLICA].address()]))
     }
 }

@@ -4,24 +4,24 @@ use std::time::Duration;
 use lock_core::async_trait;
 use lock_lab::{REDIS, REDIS_DURABLE, Server, WallClocks, redis};
 
-use super::{Deployment, Starting};
+use super::{Deployment, Starting, multi_host_url};
 use crate::baselines::DEFAULT_REDLOCK;
-use crate::error::Played;
+use crate::error::TrialResult;
 use crate::servers::Servers;
-use crate::{DEFAULT_LONGEST_LEASE, LONGEST_LEASE};
+use crate::{DEFAULT_REDLOCK_MAX_TTL, REDLOCK_MAX_TTL};
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
     name: "redlock",
     about: "three independent Redis servers without persistence",
     program: Some(REDIS),
-    start: || start("redlock", LONGEST_LEASE, &[]),
+    start: || start("redlock", REDLOCK_MAX_TTL, &[]),
 };
 
 pub(super) const TAKEOVER: Deployment = Deployment {
     name: "redlock-takeover",
     about: "redlock with appendfsync always and a takeover_delay",
     program: Some(REDIS),
-    start: || start("redlock", LONGEST_LEASE, &REDIS_DURABLE),
+    start: || start("redlock", REDLOCK_MAX_TTL, &REDIS_DURABLE),
 };
 
 /// For this long after the servers have started, tokens are ahead of the clocks. The default maximum TTL outlasts that,
@@ -29,13 +29,14 @@ pub(super) const TAKEOVER: Deployment = Deployment {
 const TOKEN_WINDOW: Duration = Duration::from_secs(10);
 
 pub(super) fn with_default_timing(settings: &'static [&str]) -> Starting {
-    start(DEFAULT_REDLOCK, DEFAULT_LONGEST_LEASE, settings)
+    start(DEFAULT_REDLOCK, DEFAULT_REDLOCK_MAX_TTL, settings)
 }
 
 fn start(scheme: &'static str, max_ttl: Duration, settings: &'static [&str]) -> Starting {
     Box::pin(async move {
         let servers = Independent::start(scheme, settings).await?;
-        // A server's age may be wrong by a second. Without a majority of old servers, all have to agree.
+        // Until a majority of the servers has been up for the maximum TTL, a grant needs all of them. The margin is for
+        // the uptime that Redis reports, which may be off by a second.
         tokio::time::sleep(max_ttl.max(TOKEN_WINDOW) + Duration::from_millis(1100)).await;
         Ok(Box::new(servers) as _)
     })
@@ -50,13 +51,13 @@ pub(super) struct Independent {
 }
 
 impl Independent {
-    pub(super) async fn start(scheme: &'static str, settings: &[&str]) -> Played<Self> {
+    pub(super) async fn start(scheme: &'static str, settings: &[&str]) -> TrialResult<Self> {
         let clocks = WallClocks::new(3)?;
-        let servers = Server::start_together(|ports: [_; 3]| {
-            let mut number = 0..;
-            ports.map(|port| clocks.for_server(redis(port).with_args(settings), number.next().expect("it has no end")))
-        });
-        Ok(Self { scheme, servers: servers.await?, clocks })
+        let setup = |port, index| clocks.for_server(redis(port).with_args(settings), index);
+        let servers =
+            Server::start_together(|[first, second, third]| [setup(first, 0), setup(second, 1), setup(third, 2)])
+                .await?;
+        Ok(Self { scheme, servers, clocks })
     }
 }
 
@@ -67,20 +68,14 @@ impl Servers for Independent {
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
-        url(self.scheme, addresses)
+        multi_host_url(self.scheme, addresses)
     }
 
-    async fn save(&self) -> Played {
+    async fn save(&self) -> TrialResult {
         super::redis::save(&self.servers).await
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
         Ok(self.clocks.set_offset(server, seconds)?)
     }
-}
-
-/// The URL of several servers.
-pub(super) fn url(scheme: &str, addresses: &[SocketAddr]) -> String {
-    let hosts: Vec<_> = addresses.iter().map(SocketAddr::to_string).collect();
-    format!("{scheme}://{}", hosts.join(","))
 }

@@ -6,7 +6,7 @@ use lock_lab::{MINIO, Server, minio, minio_url};
 use lock_matrix::DateShift;
 
 use super::Deployment;
-use crate::error::{Played, Trouble};
+use crate::error::{TrialError, TrialResult};
 use crate::servers::Servers;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
@@ -25,12 +25,13 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
 pub(super) const TAKEOVER: Deployment =
     Deployment { name: "s3-takeover", about: "s3 with a takeover_delay", ..DEPLOYMENT };
 
-const NO_FAILOVER: Trouble =
-    Trouble::NotApplicable("a failover is internal to the provider, and the test server is a single MinIO");
+const NO_FAILOVER: TrialError =
+    TrialError::NotApplicable("a failover is internal to the provider, and the test server is a single MinIO");
 
 #[derive(Debug)]
 struct Minio {
     server: [Server; 1],
+    /// A proxy that simulates the server's clock by shifting the `Date` header.
     dates: DateShift,
 }
 
@@ -60,20 +61,20 @@ impl Servers for Minio {
         Some(Duration::from_secs(8))
     }
 
-    fn set_clock_offset(&self, _: usize, seconds: i64) -> Played {
+    fn set_clock_offset(&self, _: usize, seconds: i64) -> TrialResult {
         self.dates.set_offset(seconds);
         Ok(())
     }
 
-    async fn elected_leader(&self) -> Played<Option<usize>> {
+    async fn elected_leader(&self) -> TrialResult<Option<usize>> {
         Err(NO_FAILOVER)
     }
 
-    async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+    async fn fail_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         Err(NO_FAILOVER)
     }
 
-    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+    async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         Err(NO_FAILOVER)
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use super::redis::{primary_probe, replication_commands, save};
 use super::{Deployment, Starting, after_lock_delay};
 use crate::DEFAULT_TTL;
-use crate::error::Played;
+use crate::error::TrialResult;
 use crate::servers::Servers;
 
 pub(super) const UNCONFIRMED: Deployment = Deployment {
@@ -47,6 +47,10 @@ pub(super) const TAKEOVER: Deployment = Deployment {
     start: || start(2, Some(RECOVERY_TTL), DOWN_AFTER, &REDIS_DURABLE),
 };
 
+/// The number of Redis servers. They come first in the list of servers, followed by as many sentinels.
+const DATA_SERVERS: usize = 3;
+
+/// How long the sentinels wait for an unresponsive primary, in the fast profile.
 const DOWN_AFTER: Duration = Duration::from_millis(500);
 
 const DEFAULT_DOWN_AFTER: Duration = Duration::from_secs(30);
@@ -60,6 +64,7 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(90);
 #[derive(Debug)]
 struct Monitored {
     group: SentinelGroup,
+    /// How many replicas have to confirm each grant.
     replicas: u32,
     lock_delay: Option<Duration>,
     clocks: WallClocks,
@@ -75,13 +80,13 @@ pub(super) fn durable_with_default_timing() -> Starting {
 
 fn start(replicas: u32, lock_delay: Option<Duration>, down_after: Duration, settings: &'static [&str]) -> Starting {
     Box::pin(async move {
-        let clocks = WallClocks::new(3)?;
+        let clocks = WallClocks::new(DATA_SERVERS)?;
         let customize = |setup: Setup, index| clocks.for_server(setup.with_args(settings), index);
         let group = SentinelGroup::start(down_after, customize).await?;
         if down_after == DEFAULT_DOWN_AFTER {
-            for server in 0..3 {
+            for server in 0..DATA_SERVERS {
                 group.command(server, "CONFIG SET repl-diskless-sync-delay 5").await?;
-                group.command(3 + server, "SENTINEL SET main failover-timeout 180000").await?;
+                group.command(DATA_SERVERS + server, "SENTINEL SET main failover-timeout 180000").await?;
             }
         }
         let servers = Monitored { group, replicas, lock_delay, clocks };
@@ -108,16 +113,16 @@ impl Servers for Monitored {
         Some(RECOVERY_TTL)
     }
 
-    async fn save(&self) -> Played {
-        save(&self.all()[..3]).await
+    async fn save(&self) -> TrialResult {
+        save(&self.all()[..DATA_SERVERS]).await
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
         Ok(self.clocks.set_offset(server, seconds)?)
     }
 
     fn data_servers(&self) -> usize {
-        3
+        DATA_SERVERS
     }
 
     fn waits_for_all_replicas(&self) -> bool {
@@ -132,41 +137,44 @@ impl Servers for Monitored {
         true
     }
 
-    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> TrialResult {
         for command in replication_commands(is_partitioned) {
             self.group.command(server, command).await?;
         }
         Ok(())
     }
 
-    async fn restore_primary(&self, server: usize) -> Played {
-        Ok(self.group.command(server, "REPLICAOF NO ONE").await.map(drop)?)
+    async fn restore_primary(&self, server: usize) -> TrialResult {
+        self.group.command(server, "REPLICAOF NO ONE").await?;
+        Ok(())
     }
 
-    async fn stop_replication(&self) -> Played<bool> {
-        self.set_partitioned(0, true).await.map(|()| true)
+    async fn stop_replication(&self) -> TrialResult<bool> {
+        self.set_partitioned(0, true).await?;
+        Ok(true)
     }
 
-    async fn fail_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+    async fn fail_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         self.kill(0)?;
         let promotion = timeout(FAILOVER_TIMEOUT, self.group.wait_for_failover(0)).await;
         promotion.map_err(|_| io::Error::other("the sentinels promoted no replica; run fewer jobs"))?;
-        // Without it, there is no second replica. The sentinels demote it after about 10 s.
+        // The old primary is needed as the second replica. The sentinels demote it after about 10 s.
         self.all()[0].restart(Data::Kept).await?;
         Ok(None)
     }
 
-    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
+    async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
+        // This waits for a primary other than the given server. No server has this index, so any primary qualifies.
         let primary = self.group.wait_for_failover(usize::MAX).await;
         self.group.begin_failover(primary).await;
         Ok(None)
     }
 
-    async fn restart(&self, servers: &[usize]) -> Played {
+    async fn restart(&self, servers: &[usize]) -> TrialResult {
         for server in servers {
             self.all()[*server].restart(Data::Kept).await?;
         }
-        // After a failover, the replicas follow another primary.
+        // This times out after a failover, because the replicas then follow another primary.
         let _ = timeout(RECOVERY_TTL / 3, self.group.wait_for_replicas(0, 2)).await;
         Ok(())
     }

@@ -4,8 +4,8 @@ use std::time::Duration;
 use lock_core::async_trait;
 use lock_lab::{PeerNetwork, Probe, Server, WallClocks, ZOOKEEPER};
 
-use super::{Deployment, Starting, redlock};
-use crate::error::{Played, Trouble};
+use super::{Deployment, Starting, multi_host_url};
+use crate::error::{TrialError, TrialResult};
 use crate::servers::Servers;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
@@ -15,7 +15,7 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     start: || start("syncLimit=10\n"),
 };
 
-/// Has the timing of `zoo_sample.cfg`.
+/// Starts an ensemble with the timing of `zoo_sample.cfg`.
 pub(super) fn with_default_timing() -> Starting {
     start("tickTime=2000\ninitLimit=10\nsyncLimit=5\nmaxSessionTimeout=-1\n")
 }
@@ -44,7 +44,7 @@ impl Servers for Ensemble {
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
-        redlock::url("zookeeper", addresses)
+        multi_host_url("zookeeper", addresses)
     }
 
     fn leader_says(&self) -> Option<Probe> {
@@ -56,11 +56,11 @@ impl Servers for Ensemble {
         Some(Duration::from_secs(8))
     }
 
-    async fn hand_over(&self) -> Played<Option<Vec<SocketAddr>>> {
-        Err(Trouble::NotApplicable("it has no command that transfers the leadership"))
+    async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
+        Err(TrialError::NotApplicable("it has no command that transfers the leadership"))
     }
 
-    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> Played {
+    async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> TrialResult {
         if is_partitioned {
             self.network.partition(server)
         } else {
@@ -69,7 +69,7 @@ impl Servers for Ensemble {
         Ok(())
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> Played {
+    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
         Ok(self.clocks.set_offset(server, seconds)?)
     }
 }

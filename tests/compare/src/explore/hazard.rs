@@ -1,12 +1,9 @@
-//! The events that a backend's assumptions can rule out, and when they occurred in a round.
-use std::collections::BTreeSet;
+//! The events that a backend's assumptions can rule out, and which of them each backend does rule out.
 use std::fmt;
-use std::time::Duration;
 
-use lock_core::{BootTime, Capabilities, Fencing};
+use lock_core::{Capabilities, Fencing};
 use serde::{Deserialize, Serialize};
 
-use super::incident::{Incident, Roles, Span};
 use super::schedule::{Fault, ServerFault, WorkerFault};
 
 /// An event that some backend assumes not to happen.
@@ -34,14 +31,6 @@ pub(crate) enum Hazard {
     /// A server is paused, or a client's requests to it fail or are delayed.
     UnreachableServer,
 }
-
-/// A hazard, and when it occurred.
-pub(super) type Occurrence = (Hazard, Span);
-
-const NEVER: BootTime = BootTime::from_boot(Duration::MAX);
-
-/// How long a paused server may have run again when the end of its pause is recorded.
-const RESUMING: Duration = Duration::from_secs(1);
 
 /// The clauses of [`Capabilities::assumption`], and the hazards that they rule out. A clause that is missing here makes
 /// violations count as bugs, so it cannot hide one.
@@ -86,8 +75,10 @@ impl Assumptions {
             _ => Vec::new(),
         };
         // A job needs mutual exclusion and its record, which these backends keep in memory.
-        let is_volatile = matches!(capabilities.fencing, Fencing::ClockAssisted | Fencing::Quorum);
-        let jobs = exclusion.iter().copied().chain(DATA_LOSS.into_iter().filter(|_| is_volatile)).collect();
+        let mut jobs = exclusion.clone();
+        if matches!(capabilities.fencing, Fencing::ClockAssisted | Fencing::Quorum) {
+            jobs.extend(DATA_LOSS);
+        }
         Self { exclusion, tokens, jobs }
     }
 
@@ -101,95 +92,20 @@ impl Assumptions {
 }
 
 impl Hazard {
-    /// Returns whether `fault` aims at this hazard. Others can still lead to it, as a pause can lead to a failover.
+    /// Returns whether `fault` is meant to cause this hazard. Other faults can still lead to it, as a pause can lead to
+    /// a failover.
     pub(super) fn is_aim_of(self, fault: Fault) -> bool {
-        match (self, fault) {
-            (Self::ClockForward, Fault::Server(_, ServerFault::ClockJump(ttls))) => ttls > 0.0,
-            (Self::Restart, Fault::Server(_, ServerFault::Kill))
-            | (Self::Failover, Fault::ManualFailover | Fault::PlannedFailover)
-            | (Self::SplitBrain, Fault::PlannedFailover)
-            | (Self::PausedLeader, Fault::Server(_, ServerFault::Pause))
-            | (Self::ClockSkew, Fault::Server(_, ServerFault::ClockJump(_)))
-            | (Self::ClientClockSkew, Fault::Worker(_, WorkerFault::ClockJump(_))) => true,
-            _ => false,
+        match self {
+            Self::Restart => matches!(fault, Fault::Server(_, ServerFault::Kill)),
+            Self::Failover => matches!(fault, Fault::ManualFailover | Fault::PlannedFailover),
+            Self::SplitBrain => matches!(fault, Fault::PlannedFailover),
+            Self::PausedLeader => matches!(fault, Fault::Server(_, ServerFault::Pause)),
+            Self::ClockForward => matches!(fault, Fault::Server(_, ServerFault::ClockJump(ttls)) if ttls > 0.0),
+            Self::ClockSkew => matches!(fault, Fault::Server(_, ServerFault::ClockJump(_))),
+            Self::ClientClockSkew => matches!(fault, Fault::Worker(_, WorkerFault::ClockJump(_))),
+            Self::MajorityRestart | Self::FailoverInMigration | Self::UnreachableServer => false,
         }
     }
-}
-
-/// What decides whether an incident is a hazard.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Topology {
-    pub(super) servers: usize,
-    pub(super) data_servers: usize,
-    pub(super) waits_for_all_replicas: bool,
-}
-
-/// Returns the hazards that occurred in a round. A fault of a replica is none until that replica is promoted.
-pub(super) fn occurrences(incidents: &[Incident], roles: &Roles, topology: Topology, ttl: Duration) -> Vec<Occurrence> {
-    let mut found: Vec<Occurrence> = Vec::new();
-    let mut failovers = Vec::from_iter(roles.promotions.iter().map(|(_, span)| *span));
-    let mut splits = roles.splits.clone();
-    let mut migrations = Vec::new();
-    let mut restarts: Vec<(usize, Span)> = Vec::new();
-    let mut jumps = Vec::new();
-    for Incident { step, injected, from, until } in incidents {
-        let span = (*from, *until);
-        let promotion = roles.promotions.iter().find(|(server, (_, end))| *server == injected.target && from <= end);
-        let as_primary = if injected.was_primary { Some(span) } else { promotion.map(|(_, span)| *span) };
-        if makes_a_server_unreachable(step.fault) {
-            found.push((Hazard::UnreachableServer, span));
-        }
-        match step.fault {
-            Fault::Server(_, ServerFault::Kill) => restarts.extend(as_primary.map(|span| (injected.target, span))),
-            Fault::Server(_, ServerFault::Pause) if injected.was_primary => {
-                // It revokes leases in batches, and a later grant may have reused one of them.
-                let was_replaced = roles.promotions.iter().any(|(_, promotion)| overlap(*promotion, span));
-                found.extend(was_replaced.then_some((Hazard::PausedLeader, (*until - RESUMING, NEVER))));
-            }
-            Fault::Server(_, ServerFault::ClockJump(ttls)) => {
-                found.extend((ttls > 0.0 && injected.was_primary).then_some((Hazard::ClockForward, span)));
-                jumps.extend(as_primary);
-            }
-            Fault::Worker(_, WorkerFault::ClockJump(_)) => found.push((Hazard::ClientClockSkew, (*from, NEVER))),
-            Fault::ManualFailover => failovers.push(span),
-            Fault::PlannedFailover => {
-                failovers.push(span);
-                splits.push(span);
-            }
-            Fault::SlotMigration => migrations.push(span),
-            _ => {}
-        }
-    }
-    for (_, span) in &restarts {
-        found.push((Hazard::Restart, *span));
-        let recent = restarts.iter().filter(|(_, other)| other.0 <= span.0 && span.0 <= other.1 + ttl);
-        if 2 * BTreeSet::from_iter(recent.map(|(server, _)| server)).len() > topology.data_servers {
-            found.push((Hazard::MajorityRestart, *span));
-        }
-    }
-    let in_migration = failovers.iter().filter(|failover| migrations.iter().any(|span| overlap(**failover, *span)));
-    found.extend(in_migration.map(|span| (Hazard::FailoverInMigration, *span)));
-    let changes = restarts.iter().map(|(_, span)| span).chain(&failovers).chain(&splits).chain(&migrations);
-    for change in changes {
-        found.extend(jumps.iter().map(|jump| (Hazard::ClockSkew, (jump.0.max(change.0), jump.1.max(change.1)))));
-    }
-    if !topology.waits_for_all_replicas {
-        found.extend(failovers.iter().map(|span| (Hazard::Failover, *span)));
-        found.extend(splits.iter().map(|span| (Hazard::SplitBrain, *span)));
-    }
-    found
-}
-
-fn makes_a_server_unreachable(fault: Fault) -> bool {
-    match fault {
-        Fault::Server(_, fault) => matches!(fault, ServerFault::Pause | ServerFault::Partition),
-        Fault::Worker(_, fault) => !matches!(fault, WorkerFault::Kill | WorkerFault::Pause | WorkerFault::ClockJump(_)),
-        _ => false,
-    }
-}
-
-pub(super) fn overlap(one: Span, other: Span) -> bool {
-    one.0 <= other.1 && other.0 <= one.1
 }
 
 impl fmt::Display for Hazard {

@@ -1,13 +1,15 @@
 //! Searches for violations with random schedules of overlapping faults.
 //!
-//! An exploration is a series of [rounds](round). Each starts new servers and [workers](worker_faults), and injects the
-//! faults of a [schedule]. The [judge](violations) then checks the log, and looks for a [hazard] that the backend's declared
-//! assumptions rule out. A violation without one is a bug. Every third round avoids those hazards, so that they cannot
-//! hide a bug. Finally, each kind of violation is [reduced](reduce) to the faults that it needs.
+//! An exploration is a series of [rounds](round). Each starts new servers and workers, and injects the faults of a
+//! [schedule]. The log is then checked for [violations], and each is attributed to a [hazard] that the backend's
+//! declared assumptions rule out. A violation without such a hazard is a bug. Every third round avoids those hazards,
+//! so that they cannot hide a bug. Finally, each kind of violation is [reduced](reduce) to the faults that it needs.
 mod hazard;
 mod incident;
+mod occurrences;
 mod reduce;
 mod results;
+mod roles;
 mod round;
 mod schedule;
 mod server_faults;
@@ -32,16 +34,23 @@ use self::results::{Discovery, Reduction};
 use self::round::{Purpose, Round};
 use self::schedule::{Fault, Step};
 use self::violations::Violation;
-use crate::error::Played;
+use crate::error::TrialResult;
 use crate::trial_log;
 
 /// An exploration ends after this many rounds have failed to complete.
 const MAX_ERRORS: usize = 3;
 
 /// A discovery, and the steps that led to it, from the most to the least suspect.
-struct Lead {
+struct Candidate {
     discovery: Discovery,
     steps: Vec<Step>,
+}
+
+/// Violations of the same kind and with the same cause count as one discovery.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Signature {
+    kind: Kind,
+    cause: Option<Hazard>,
 }
 
 /// Runs rounds for `duration`, and then spends at most `reduce_for` on the reduction of each discovery. Saves the log
@@ -53,7 +62,19 @@ pub(crate) async fn explore(
     events: Option<&Path>,
 ) -> Exploration {
     let mut results = Exploration::new(subject);
-    let mut leads: BTreeMap<(Kind, Option<Hazard>), Lead> = BTreeMap::new();
+    let candidates = search(subject, duration, events, &mut results).await;
+    reduce_all(subject, candidates, reduce_for, &mut results).await;
+    results
+}
+
+/// Runs rounds for `duration`, and returns the first violation with each signature.
+async fn search(
+    subject: Subject,
+    duration: Duration,
+    events: Option<&Path>,
+    results: &mut Exploration,
+) -> BTreeMap<Signature, Candidate> {
+    let mut candidates = BTreeMap::new();
     for number in 1.. {
         match run_round(subject, number, events).await {
             Ok(round) => {
@@ -64,10 +85,10 @@ pub(crate) async fn explore(
                     results.errors.push(format!("in round {number}: {error}"));
                 }
                 for violation in violations::violations(&round) {
-                    let lead = leads.entry((violation.kind, violation.cause));
-                    let rounds = &mut lead.or_insert_with(|| Lead::new(&round, &violation)).discovery.rounds;
-                    if !rounds.contains(&number) {
-                        rounds.push(number);
+                    let signature = Signature { kind: violation.kind, cause: violation.cause };
+                    let candidate = candidates.entry(signature).or_insert_with(|| Candidate::new(&round, &violation));
+                    if !candidate.discovery.rounds.contains(&number) {
+                        candidate.discovery.rounds.push(number);
                     }
                 }
             }
@@ -77,25 +98,40 @@ pub(crate) async fn explore(
             break;
         }
     }
-    // A replay can reveal a bug, which is then reduced too.
+    candidates
+}
+
+/// Reduces each candidate for at most `limit`, and adds its discovery to `results`.
+async fn reduce_all(
+    subject: Subject,
+    mut candidates: BTreeMap<Signature, Candidate>,
+    limit: Duration,
+    results: &mut Exploration,
+) {
     let mut done = BTreeMap::new();
-    while let Some((key, mut lead)) = leads.pop_first() {
+    while let Some((signature, mut candidate)) = candidates.pop_first() {
         let mut bugs = Vec::new();
-        if !reduce_for.is_zero()
-            && let Ok(Err(error)) = timeout(reduce_for, lead.reduce(subject, &mut bugs)).await
-        {
-            results.errors.push(format!("in a replay: {error}"));
+        if !limit.is_zero() {
+            // A timeout is not an error: the candidate keeps its smallest schedule so far.
+            let result = timeout(limit, candidate.reduce(subject, &mut bugs)).await.unwrap_or(Ok(()));
+            if let Err(error) = result {
+                results.errors.push(format!("in a replay: {error}"));
+            }
         }
-        done.insert(key, lead.discovery);
-        for bug in bugs.into_iter().filter(|bug| !done.contains_key(&(bug.discovery.kind, None))) {
-            leads.entry((bug.discovery.kind, None)).or_insert(bug);
+        done.insert(signature, candidate.discovery);
+
+        // A replay can reveal a bug, which is then reduced too.
+        for bug in bugs {
+            let bug_signature = Signature { kind: bug.discovery.kind, cause: None };
+            if !done.contains_key(&bug_signature) {
+                candidates.entry(bug_signature).or_insert(bug);
+            }
         }
     }
     results.discoveries.extend(done.into_values());
-    results
 }
 
-async fn run_round(subject: Subject, number: u64, events: Option<&Path>) -> Played<Round> {
+async fn run_round(subject: Subject, number: u64, events: Option<&Path>) -> TrialResult<Round> {
     let purpose = if number.is_multiple_of(3) { Purpose::SearchInsideAssumptions } else { Purpose::Search };
     let round = Round::run(subject, &schedule::generate(subject.seed, number), purpose).await?;
     if let Some(directory) = events {
@@ -105,10 +141,10 @@ async fn run_round(subject: Subject, number: u64, events: Option<&Path>) -> Play
     Ok(round)
 }
 
-impl Lead {
+impl Candidate {
     fn new(round: &Round, violation: &Violation) -> Self {
-        let end = violation.holds[1].granted;
-        let mut incidents = Vec::from_iter(round.incidents.iter().filter(|incident| incident.from <= end));
+        let end = violation.second.granted;
+        let mut incidents = Vec::from_iter(round.incidents.iter().filter(|incident| incident.span.start <= end));
         let describe = |incident: &&Incident| {
             format!("at {:.1?}: {}", round.ttl.mul_f64(incident.step.start), incident.injected.description)
         };
@@ -120,35 +156,44 @@ impl Lead {
             faults: incidents.iter().map(describe).collect(),
             timeline: violation.timeline(&round.lines),
         };
-        incidents.sort_by_key(|Incident { step, injected, from, .. }| {
+
+        // Put the likeliest causes first, and among equally likely ones the most recent.
+        incidents.sort_by_key(|Incident { step, injected, span }| {
             let is_aimed = violation.cause.is_some_and(|hazard| hazard.is_aim_of(step.fault));
-            Reverse((is_aimed, injected.was_primary, !matches!(step.fault, Fault::Worker(..)), *from))
+            let affects_servers = !matches!(step.fault, Fault::Worker(..));
+            Reverse((is_aimed, injected.was_primary, affects_servers, span.start))
         });
         Self { discovery, steps: incidents.iter().map(|incident| incident.step).collect() }
     }
 
     /// Replaces the discovery with each smaller one that a replay produces. Adds other `bugs` that a replay shows.
-    async fn reduce(&mut self, subject: Subject, bugs: &mut Vec<Self>) -> Played {
-        let discovery = &mut self.discovery;
-        let is_bug = discovery.cause.is_none();
-        let mut reproduces = async |steps: &[Step]| {
-            let round = Round::run(subject, &schedule::without_idle_start(steps), Purpose::Replay).await?;
-            let is_same = |found: &Violation| (found.kind, found.cause) == (discovery.kind, discovery.cause);
-            let violations = violations::violations(&round);
-            let bug = violations.iter().find(|found| found.cause.is_none() && !is_same(found));
-            bugs.extend(bug.map(|bug| Self::new(&round, bug)));
-            let Some(violation) = violations.into_iter().find(is_same) else { return Ok(false) };
-            let rounds = std::mem::take(&mut discovery.rounds);
-            *discovery = Discovery { rounds, reduction: Reduction::Partial, ..Self::new(&round, &violation).discovery };
-            Played::Ok(true)
-        };
+    async fn reduce(&mut self, subject: Subject, bugs: &mut Vec<Self>) -> TrialResult {
         // A bug may need no fault at all.
-        if !(is_bug && reproduces(&[]).await?) {
-            reduce::reduce(self.steps.clone(), reproduces).await?;
+        let is_bug = self.discovery.cause.is_none();
+        let needs_no_fault = if is_bug { self.replay(subject, &[], bugs).await? } else { false };
+        if !needs_no_fault {
+            reduce::reduce(self.steps.clone(), async |steps: &[Step]| self.replay(subject, steps, bugs).await).await?;
         }
         if self.discovery.reduction == Reduction::Partial {
             self.discovery.reduction = Reduction::Complete;
         }
         Ok(())
+    }
+
+    /// Runs `steps` on new servers, and returns whether the violation recurred. If so, it replaces the discovery.
+    async fn replay(&mut self, subject: Subject, steps: &[Step], bugs: &mut Vec<Self>) -> TrialResult<bool> {
+        let round = Round::run(subject, &schedule::without_idle_start(steps), Purpose::Replay).await?;
+        let violations = violations::violations(&round);
+        let is_same = |found: &Violation| found.kind == self.discovery.kind && found.cause == self.discovery.cause;
+        if let Some(bug) = violations.iter().find(|found| found.cause.is_none() && !is_same(found)) {
+            bugs.push(Self::new(&round, bug));
+        }
+
+        let Some(violation) = violations.into_iter().find(is_same) else { return Ok(false) };
+        let mut smaller = Self::new(&round, &violation).discovery;
+        smaller.rounds = std::mem::take(&mut self.discovery.rounds);
+        smaller.reduction = Reduction::Partial;
+        self.discovery = smaller;
+        Ok(true)
     }
 }

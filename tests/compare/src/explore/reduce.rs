@@ -1,5 +1,5 @@
 //! Reduces a schedule to the faults that a violation needs.
-use crate::error::Played;
+use crate::error::TrialResult;
 
 /// How many faults are tried alone, before the others are removed one by one.
 const SUSPECTS: usize = 3;
@@ -10,13 +10,15 @@ const SUSPECTS: usize = 3;
 /// A replay is not deterministic. If it misses a race, a fault stays that is not needed.
 pub(super) async fn reduce<T: Clone>(
     mut faults: Vec<T>,
-    mut reproduces: impl AsyncFnMut(&[T]) -> Played<bool>,
-) -> Played {
+    mut reproduces: impl AsyncFnMut(&[T]) -> TrialResult<bool>,
+) -> TrialResult {
     for suspect in faults.iter().take(SUSPECTS) {
         if reproduces(std::slice::from_ref(suspect)).await? {
             return Ok(());
         }
     }
+
+    // Try to remove ever smaller chunks, starting with the least suspect faults.
     // Removing several at a time saves replays while most faults are irrelevant.
     let mut chunk = faults.len().div_ceil(2);
     while chunk > 0 {
@@ -58,7 +60,8 @@ mod tests {
     async fn exactly_the_needed_faults_remain() {
         assert_eq!(reduced(&[0]).await, (vec![0], 1));
         for needed in [&[7][..], &[0, 9], &[2, 3, 8]] {
-            assert_eq!(reduced(needed).await.0, needed);
+            let (remaining, _) = reduced(needed).await;
+            assert_eq!(remaining, needed);
         }
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct Exploration {
     pub(crate) grants: usize,
     /// The leases that healthy holders lost while at most a minority of the servers had failed.
     pub(crate) healthy_losses: usize,
-    /// What kept rounds from completing.
+    /// The errors of rounds and replays that did not complete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) errors: Vec<String>,
     /// One for each kind and cause.
@@ -47,7 +47,7 @@ pub(crate) struct Discovery {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Reduction {
-    /// No replay produced it again, or none ran.
+    /// No replay reproduced the violation, or none ran.
     None,
     /// The time limit ended the reduction.
     Partial,
@@ -92,10 +92,14 @@ impl Exploration {
 
     /// Returns each kind of violation with its causes, or that there was none.
     pub(crate) fn outcome(&self) -> String {
-        let kinds = self.discoveries.chunk_by(|one, other| one.kind == other.kind).map(|group| {
-            format!("{}: {}", group[0].kind, Vec::from_iter(group.iter().map(Discovery::cause)).join(", "))
-        });
-        let parts = Vec::from_iter(kinds.chain(self.errors.first().map(|_| "INCOMPLETE".to_owned())));
+        let mut parts = Vec::new();
+        for same_kind in self.discoveries.chunk_by(|one, other| one.kind == other.kind) {
+            let causes = Vec::from_iter(same_kind.iter().map(Discovery::cause));
+            parts.push(format!("{}: {}", same_kind[0].kind, causes.join(", ")));
+        }
+        if !self.errors.is_empty() {
+            parts.push("INCOMPLETE".to_owned());
+        }
         if parts.is_empty() { "none".to_owned() } else { parts.join("; ") }
     }
 }

@@ -5,14 +5,16 @@ use futures_util::future::try_join_all;
 use lock_core::{BootTime, Clock};
 use tokio::time::{sleep, timeout};
 
-use super::hazard::{self, Assumptions, Hazard, Occurrence, Topology};
+use super::hazard::{Assumptions, Hazard};
 use super::incident::{Incident, Injected};
+use super::occurrences::{Occurrence, Topology, occurrences};
 use super::schedule::{Fault, Step, WORKERS};
-use super::server_faults::Service;
+use super::server_faults::{Failover, Service};
 use super::worker_faults::Workers;
-use crate::error::{Played, Trouble};
+use crate::error::{TrialError, TrialResult};
 use crate::profile::Profile;
-use crate::trial_log::{Line, TrialLog, history};
+use crate::span::Span;
+use crate::trial_log::{Line, TrialLog, history, worker_of};
 use crate::{DEFAULT_TTL, Deployment, client};
 
 /// Longer than any servers take to start, including a first lock delay.
@@ -45,16 +47,23 @@ pub(crate) struct Subject {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     Search,
-    /// It skips the faults that aim at a hazard for mutual exclusion.
+    /// A search that skips the faults that aim at a hazard for mutual exclusion.
     SearchInsideAssumptions,
-    /// It does not wait for the workers to recover.
+    /// A replay during a reduction, which does not wait for the workers to recover.
     Replay,
 }
 
+/// The fields of a [`Round`] that [`run_schedule`] determines.
+struct ScheduleResult {
+    incidents: Vec<Incident>,
+    duration: Duration,
+    stuck: Vec<u32>,
+}
+
 impl Round {
-    pub(super) async fn run(subject: Subject, steps: &[Step], purpose: Purpose) -> Played<Self> {
+    pub(super) async fn run(subject: Subject, steps: &[Step], purpose: Purpose) -> TrialResult<Self> {
         let starting = subject.deployment.start_with(subject.profile);
-        let servers = timeout(START_TIMEOUT, starting).await.map_err(|_| Trouble::Endless(START_TIMEOUT))??;
+        let servers = timeout(START_TIMEOUT, starting).await.map_err(|_| TrialError::timed_out(START_TIMEOUT))??;
         let ttl = if subject.profile == Profile::Fast { servers.failover_ttl() } else { DEFAULT_TTL };
         let backend = client(&servers.direct_url()).map_err(std::io::Error::other)?;
         let mut assumptions = Assumptions::declared_by(backend.capabilities());
@@ -66,30 +75,13 @@ impl Round {
             data_servers: servers.data_servers(),
             waits_for_all_replicas: servers.waits_for_all_replicas(),
         };
-        let mut avoided = assumptions.exclusion.clone();
-        avoided.retain(|hazard| {
-            let is_harmless =
-                topology.waits_for_all_replicas && matches!(hazard, Hazard::Failover | Hazard::SplitBrain);
-            purpose == Purpose::SearchInsideAssumptions && !is_harmless
-        });
+        let avoided = avoided_hazards(purpose, &assumptions, topology);
 
         let log = TrialLog::default();
         let service = Service::new(servers, &log).await?;
         let workers = Workers::start(&service, ttl, subject.deployment.url_suffix(ttl), subject.seed, &log).await?;
-        let start = now();
-        let run = async {
-            let steps = steps.iter().map(|step| carry_out(*step, &avoided, &service, &workers, ttl));
-            let incidents = try_join_all(steps).await?;
-            let healed = now();
-            // A recovery can cause violations too.
-            sleep(ttl).await;
-            let duration = now().since(start);
-            let mut stuck = if purpose == Purpose::Replay { Vec::new() } else { workers.numbers() };
-            let _ = timeout(recovery_timeout(ttl), wait_for_grants(&mut stuck, &log, healed)).await;
-            Played::Ok((incidents, duration, stuck))
-        };
-        let (incidents, duration, stuck) = tokio::select! {
-            result = run => result?,
+        let ScheduleResult { mut incidents, duration, stuck } = tokio::select! {
+            result = run_schedule(steps, purpose, &avoided, &service, &workers, ttl, &log) => result?,
             () = service.observe_roles() => unreachable!("it never returns"),
         };
         workers.stop()?;
@@ -97,12 +89,51 @@ impl Round {
         // The last lines are still in the pipes.
         sleep(Duration::from_millis(100)).await;
 
-        let mut incidents = Vec::from_iter(incidents.into_iter().flatten());
         let last_migration = incidents.iter_mut().rfind(|incident| incident.step.fault == Fault::SlotMigration);
-        last_migration.filter(|_| service.is_migrating()).into_iter().for_each(|unfinished| unfinished.until = end);
-        let hazards = hazard::occurrences(&incidents, &service.roles(), topology, ttl);
+        if let Some(migration) = last_migration
+            && service.is_migrating()
+        {
+            migration.span.end = end;
+        }
+        let hazards = occurrences(&incidents, &service.roles(), topology, ttl);
         Ok(Self { ttl, duration, stuck, topology, assumptions, incidents, hazards, lines: log.lines() })
     }
+}
+
+/// Returns the hazards whose faults a round skips.
+fn avoided_hazards(purpose: Purpose, assumptions: &Assumptions, topology: Topology) -> Vec<Hazard> {
+    if purpose != Purpose::SearchInsideAssumptions {
+        return Vec::new();
+    }
+    let mut avoided = assumptions.exclusion.clone();
+    if topology.waits_for_all_replicas {
+        // Every replica has every grant, so a failover is harmless.
+        avoided.retain(|hazard| !matches!(hazard, Hazard::Failover | Hazard::SplitBrain));
+    }
+    avoided
+}
+
+/// Injects the faults of all `steps`, and then waits for the workers to recover.
+async fn run_schedule(
+    steps: &[Step],
+    purpose: Purpose,
+    avoided: &[Hazard],
+    service: &Service,
+    workers: &Workers<'_>,
+    ttl: Duration,
+    log: &TrialLog,
+) -> TrialResult<ScheduleResult> {
+    let start = now();
+    let injections = steps.iter().map(|step| run_step(*step, avoided, service, workers, ttl));
+    let incidents = try_join_all(injections).await?.into_iter().flatten().collect();
+    let healed = now();
+    // A recovery can cause violations too.
+    sleep(ttl).await;
+    let duration = now().since(start);
+
+    let mut stuck = if purpose == Purpose::Replay { Vec::new() } else { workers.numbers() };
+    let _ = timeout(recovery_timeout(ttl), wait_for_grants(&mut stuck, log, healed)).await;
+    Ok(ScheduleResult { incidents, duration, stuck })
 }
 
 /// Outlasts a failover that Sentinel has to repeat, and the time until a restarted Redlock server votes.
@@ -115,7 +146,9 @@ async fn wait_for_grants(workers: &mut Vec<u32>, log: &TrialLog, since: BootTime
     loop {
         let history = history(&log.lines());
         let holds = history.holds_by_lock().into_values().flatten().filter(|hold| hold.asked > since);
-        holds.for_each(|hold| workers.retain(|worker| u64::from(*worker) != hold.op >> u32::BITS));
+        for hold in holds {
+            workers.retain(|worker| *worker != worker_of(hold.op));
+        }
         if workers.is_empty() {
             return;
         }
@@ -124,43 +157,50 @@ async fn wait_for_grants(workers: &mut Vec<u32>, log: &TrialLog, since: BootTime
 }
 
 /// Waits for the start of `step`, and then until its fault has ended. Returns `None` if it is skipped.
-async fn carry_out(
+async fn run_step(
     step: Step,
     avoided: &[Hazard],
     service: &Service,
     workers: &Workers<'_>,
     ttl: Duration,
-) -> Played<Option<Incident>> {
+) -> TrialResult<Option<Incident>> {
     sleep(ttl.mul_f64(step.start)).await;
-    let from = now();
+    let start = now();
     let time = ttl.mul_f64(step.duration);
     let is_avoided = avoided.iter().any(|hazard| hazard.is_aim_of(step.fault));
-    let injected = match step.fault {
-        Fault::Server(place, fault) => match service.target(place, fault) {
-            Some(target @ (_, is_primary)) if !(is_avoided && is_primary) => {
-                service.inject(target, fault, time, ttl).await
+    let result = match step.fault {
+        Fault::Server(offset, fault) => {
+            let Some(target) = service.target(offset, fault) else { return Ok(None) };
+            if is_avoided && target.is_primary {
+                return Ok(None);
             }
-            _ => Ok(None),
-        },
-        _ if is_avoided => Ok(None),
+            service.inject(target, fault, time, ttl).await
+        }
+        _ if is_avoided => return Ok(None),
         Fault::Worker(index, fault) => workers.inject(index, fault, time).await,
-        Fault::ManualFailover => fail_over(service, workers, None).await,
-        Fault::PlannedFailover => fail_over(service, workers, Some(time)).await,
+        Fault::ManualFailover => fail_over(service, workers, Failover::AfterCrash, Duration::ZERO).await,
+        Fault::PlannedFailover => fail_over(service, workers, Failover::Planned, time).await,
         Fault::SlotMigration => Ok(service.migrate_slots(time).await),
     };
-    match injected {
-        Err(Trouble::NotApplicable(_)) => Ok(None),
-        injected => Ok(injected?.map(|injected| Incident { step, injected, from, until: now() })),
+    match result {
+        Ok(Some(injected)) => Ok(Some(Incident { step, injected, span: Span::new(start, now()) })),
+        Ok(None) | Err(TrialError::NotApplicable(_)) => Ok(None),
+        Err(error) => Err(error),
     }
 }
 
-/// If the address changes, half of the workers keep using the old primary for `lag`. Without a lag, it crashes.
-async fn fail_over(service: &Service, workers: &Workers<'_>, lag: Option<Duration>) -> Played<Option<Injected>> {
+/// Promotes another server. If the address changes, half of the workers keep using the old primary for `lag`.
+async fn fail_over(
+    service: &Service,
+    workers: &Workers<'_>,
+    failover: Failover,
+    lag: Duration,
+) -> TrialResult<Option<Injected>> {
     let before = service.addresses();
-    let injected = service.fail_over(lag.is_none()).await?;
+    let injected = service.fail_over(failover).await?;
     if injected.is_some() && service.addresses() != before {
         workers.redirect(WORKERS / 2..WORKERS);
-        sleep(lag.unwrap_or_default()).await;
+        sleep(lag).await;
         workers.redirect(0..WORKERS / 2);
     }
     Ok(injected)

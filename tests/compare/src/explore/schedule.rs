@@ -11,6 +11,8 @@ const STEPS: usize = 14;
 /// The range of the numbers that select a [`fault`].
 const KINDS: u8 = 23;
 
+const KINDS_PER_ROUND: usize = 8;
+
 /// The earliest start of a fault. By then, the workers hold locks.
 const FIRST_START: f64 = 0.3;
 
@@ -26,9 +28,9 @@ pub(super) struct Step {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Fault {
-    /// For the worker at this index.
+    /// A fault of the worker at this index.
     Worker(usize, WorkerFault),
-    /// For the server this many places after the current leader. So a replay finds the leader wherever it is.
+    /// A fault of the server at this offset from the current leader, so that a replay finds the leader wherever it is.
     Server(usize, ServerFault),
     /// The primary crashes, and an operator promotes its replica.
     ManualFailover,
@@ -38,10 +40,10 @@ pub(super) enum Fault {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum WorkerFault {
-    /// Another process replaces it afterwards.
+    /// Another process replaces the worker afterwards.
     Kill,
     Pause,
-    /// From the servers whose bits are set.
+    /// Partitions the worker from the servers in this bit mask.
     Partition(u8),
     OneWayPartition(Direction),
     Delay(Direction, f64),
@@ -51,33 +53,27 @@ pub(super) enum WorkerFault {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum ServerFault {
-    /// It is restarted afterwards.
+    /// The server is restarted afterwards.
     Kill,
     Pause,
-    /// From the other servers, while clients still reach it.
+    /// Partitions the server from the other servers, while clients still reach it.
     PeerPartition,
-    /// From the other servers and from the clients.
+    /// Partitions the server from the other servers and from the clients.
     Partition,
     ClockJump(f64),
 }
 
 /// Returns the schedule of a round, in order of start.
 pub(super) fn generate(seed: u64, round: u64) -> Vec<Step> {
-    let mut rng = Rng::with_seed(Rng::with_seed(seed).u64(..).wrapping_add(round));
+    // Scramble the seed first, so that consecutive seeds share no schedules.
+    let scrambled = Rng::with_seed(seed).u64(..);
+    let mut rng = Rng::with_seed(scrambled.wrapping_add(round));
     // Each round has only some kinds of faults, so that those combine often and no kind always crowds out another.
-    let kinds = rng.choose_multiple(0..KINDS, 8);
+    let kinds = rng.choose_multiple(0..KINDS, KINDS_PER_ROUND);
     let mut steps: Vec<Step> = Vec::new();
     for _ in 0..STEPS {
-        // Faults interact mostly when one begins or ends.
-        let start = match rng.choice(&steps).filter(|_| rng.bool()) {
-            Some(other) => other.start + f64::from(rng.bool()) * other.duration + between(&mut rng, -0.2, 0.2),
-            None => between(&mut rng, FIRST_START, LAST_START),
-        };
-        let duration = match rng.u8(..3) {
-            0 => between(&mut rng, 0.0, 0.1),
-            1 => between(&mut rng, 0.1, 1.0),
-            _ => between(&mut rng, 1.0, 1.5),
-        };
+        let start = random_start(&steps, &mut rng);
+        let duration = random_duration(&mut rng);
         let fault = fault(kinds[rng.usize(..kinds.len())], &mut rng);
         steps.push(Step { start: start.clamp(FIRST_START, LAST_START + 0.5), duration, fault });
     }
@@ -85,19 +81,43 @@ pub(super) fn generate(seed: u64, round: u64) -> Vec<Step> {
     steps
 }
 
+/// Faults interact mostly when one begins or ends, so half of all steps start near an end of an `earlier` one.
+fn random_start(earlier: &[Step], rng: &mut Rng) -> f64 {
+    let Some(other) = rng.choice(earlier) else { return between(rng, FIRST_START, LAST_START) };
+    let is_near_other = rng.bool();
+    if !is_near_other {
+        return between(rng, FIRST_START, LAST_START);
+    }
+    let anchor = if rng.bool() { other.start + other.duration } else { other.start };
+    anchor + between(rng, -0.2, 0.2)
+}
+
+/// With equal probability, a fault is brief, lasts for a part of the TTL, or outlasts the TTL.
+fn random_duration(rng: &mut Rng) -> f64 {
+    match rng.u8(..3) {
+        0 => between(rng, 0.0, 0.1),
+        1 => between(rng, 0.1, 1.0),
+        _ => between(rng, 1.0, 1.5),
+    }
+}
+
 /// Returns `steps` in order, moved so that the first one starts as early as possible.
 pub(super) fn without_idle_start(steps: &[Step]) -> Vec<Step> {
-    let idle = steps.iter().map(|step| step.start).fold(f64::MAX, f64::min) - FIRST_START;
+    let earliest = steps.iter().map(|step| step.start).fold(f64::MAX, f64::min);
+    let idle = earliest - FIRST_START;
     let mut steps = Vec::from_iter(steps.iter().map(|step| Step { start: step.start - idle, ..*step }));
     steps.sort_by(|one, other| one.start.total_cmp(&other.start));
     steps
 }
 
+/// Returns a fault with random parameters. The more values of `kind` select a fault, the more often it occurs.
 fn fault(kind: u8, rng: &mut Rng) -> Fault {
     let worker = rng.usize(..WORKERS);
     let server = if rng.bool() { 0 } else { rng.usize(1..6) };
     let direction = if rng.bool() { Direction::ToServer } else { Direction::ToClient };
-    let jump = between(rng, 0.5, 2.0) * if rng.u8(..3) == 0 { -1.0 } else { 1.0 };
+    let jump_size = between(rng, 0.5, 2.0);
+    let is_backward = rng.u8(..3) == 0;
+    let jump = if is_backward { -jump_size } else { jump_size };
     match kind {
         0 => Fault::Worker(worker, WorkerFault::Kill),
         1 | 2 => Fault::Worker(worker, WorkerFault::Pause),

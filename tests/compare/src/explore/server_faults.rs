@@ -1,19 +1,22 @@
-//! The servers of a round: which of them lead, and their faults.
+//! Injects faults into the servers of a round.
 use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
 use lock_core::internal::lock;
 use lock_core::{BootTime, Clock};
 use lock_lab::{Data, Relay, ServerError};
 use tokio::time::{sleep, timeout};
 
-use super::incident::{Injected, Roles, clock_jump};
+use super::incident::{Injected, clock_jump};
+use super::roles::{PolledRole, Roles, poll_roles};
 use super::schedule::ServerFault;
-use crate::error::{Played, Trouble};
-use crate::servers::{Servers, called};
+use crate::deployments::{PRIMARY, REPLICA};
+use crate::error::{TrialError, TrialResult};
+use crate::servers::{Servers, server_name};
+use crate::span::Span;
 use crate::trial_log::{Fault, Line, TrialLog};
 
 /// How often the servers' roles are checked.
@@ -33,7 +36,7 @@ pub(super) struct Service {
     roles: Mutex<Roles>,
     /// Whether an operator has promoted the replica. That can happen only once.
     is_promoted: AtomicBool,
-    /// Locked during a partition. Another one is skipped meanwhile.
+    /// Locked during a partition. Any other partition is skipped meanwhile.
     partition: tokio::sync::Mutex<()>,
     is_migrating: AtomicBool,
 }
@@ -46,18 +49,32 @@ struct Node {
     process: tokio::sync::Mutex<()>,
 }
 
+/// The server that a fault is injected into.
+#[derive(Clone, Copy)]
+pub(super) struct Target {
+    index: usize,
+    pub(super) is_primary: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Failover {
+    /// The old primary is killed first.
+    AfterCrash,
+    /// The old primary keeps running.
+    Planned,
+}
+
 impl Service {
-    pub(super) async fn new(servers: Box<dyn Servers>, log: &TrialLog) -> Played<Self> {
+    pub(super) async fn new(servers: Box<dyn Servers>, log: &TrialLog) -> TrialResult<Self> {
         let relays =
             try_join_all((0..servers.all().len()).map(|index| Relay::to(servers.client_address(index)))).await?;
         let node = |relay| Node { relay, clock_offset: 0.into(), process: Default::default() };
         let responses = poll_roles(&*servers, COMMAND_TIMEOUT).await;
-        let primaries = (0..responses.len()).filter(|server| responses[*server] == Some(true));
         Ok(Self {
             log: log.clone(),
             nodes: relays.into_iter().map(node).collect(),
             endpoints: servers.addresses().into(),
-            roles: Roles::new(primaries.collect()).into(),
+            roles: Roles::new(&responses).into(),
             is_promoted: false.into(),
             partition: Default::default(),
             is_migrating: false.into(),
@@ -71,10 +88,10 @@ impl Service {
 
     /// Returns the addresses that clients connect to.
     pub(super) fn addresses(&self) -> Vec<SocketAddr> {
-        let index = |endpoint: &SocketAddr| {
+        let index_of = |endpoint: &SocketAddr| {
             (0..self.nodes.len()).find(|index| self.servers.client_address(*index) == *endpoint)
         };
-        lock(&self.endpoints).iter().filter_map(index).map(|index| self.nodes[index].relay.address()).collect()
+        lock(&self.endpoints).iter().filter_map(index_of).map(|index| self.nodes[index].relay.address()).collect()
     }
 
     pub(super) fn roles(&self) -> Roles {
@@ -90,156 +107,194 @@ impl Service {
         }
     }
 
-    fn record_roles(&self, responses: &[Option<bool>], since: BootTime) {
-        if let Some(promoted) = lock(&self.roles).update(responses, (since, Clock::system().now())) {
-            self.log.fault("the leader", format!("changes to {}", called(promoted)));
+    fn record_roles(&self, responses: &[PolledRole], since: BootTime) {
+        if let Some(promoted) = lock(&self.roles).update(responses, Span::new(since, Clock::system().now())) {
+            self.log.fault("the leader", format!("changes to {}", server_name(promoted)));
         }
     }
 
-    /// Returns the server that a fault at `place` after the leader is for, and whether that is a primary.
-    pub(super) fn target(&self, place: usize, fault: ServerFault) -> Option<(usize, bool)> {
-        let is_of_process = matches!(fault, ServerFault::Kill | ServerFault::Pause);
-        let count = if is_of_process { self.nodes.len() } else { self.servers.data_servers() };
+    /// Returns the server at `offset` from the leader among those that `fault` applies to, or `None` if there are none.
+    pub(super) fn target(&self, offset: usize, fault: ServerFault) -> Option<Target> {
+        let count = match fault {
+            ServerFault::Kill | ServerFault::Pause => self.nodes.len(),
+            _ => self.servers.data_servers(),
+        };
         let roles = lock(&self.roles);
-        (roles.leader() + place).checked_rem(count).map(|index| (index, roles.is_primary(index)))
+        let index = (roles.leader() + offset).checked_rem(count)?;
+        Some(Target { index, is_primary: roles.is_primary(index) })
     }
 
-    /// Injects a fault into a [`target`](Self::target), and ends it after `time`. Returns `None` if it is skipped.
+    /// Injects a fault, and ends it after `time`. Returns `None` if it is skipped.
     pub(super) async fn inject(
         &self,
-        (index, was_primary): (usize, bool),
+        target: Target,
         fault: ServerFault,
         time: Duration,
         ttl: Duration,
-    ) -> Played<Option<Injected>> {
+    ) -> TrialResult<Option<Injected>> {
+        let Target { index, is_primary } = target;
         let node = &self.nodes[index];
-        let server = &self.servers.all()[index];
         let state = match fault {
             ServerFault::ClockJump(ttls) => {
-                let (offset, state) = clock_jump(&node.clock_offset, ttl, ttls);
-                self.servers.set_clock_offset(index, offset)?;
-                self.log.fault(called(index), &state);
-                state
+                let jump = clock_jump(&node.clock_offset, ttl, ttls);
+                self.servers.set_clock_offset(index, jump.new_offset)?;
+                self.log.fault(server_name(index), &jump.description);
+                jump.description
             }
             ServerFault::Kill => {
                 let Ok(_busy) = node.process.try_lock() else { return Ok(None) };
-                server.kill()?;
-                self.log.fault(called(index), "is killed");
-                sleep(time).await;
-                // It may not become ready before another fault ends.
-                match timeout(COMMAND_TIMEOUT, server.restart(Data::Kept)).await {
-                    Ok(Ok(()) | Err(ServerError::NotReady { .. })) | Err(_) => {}
-                    Ok(Err(error)) => return Err(error.into()),
-                }
-                if was_primary {
-                    attempt(self.servers.restore_primary(index)).await?;
-                }
-                self.log.fault(called(index), Fault::WORKS);
+                self.kill_for(target, time).await?;
                 format!("is killed, and restarted after {time:.1?}")
             }
             ServerFault::Pause => {
                 let Ok(_busy) = node.process.try_lock() else { return Ok(None) };
-                server.stop()?;
-                self.log.fault(called(index), "is paused");
-                sleep(time).await;
-                self.log.fault(called(index), Fault::WORKS);
-                server.continue_()?;
+                self.pause_for(index, time).await?;
                 format!("is paused for {time:.1?}")
             }
             ServerFault::PeerPartition | ServerFault::Partition => {
                 let Ok(_busy) = self.partition.try_lock() else { return Ok(None) };
-                let is_cut = matches!(attempt(self.servers.set_partitioned(index, true)).await, Ok(Some(())));
-                let peers = if self.servers.leader_says().is_some() { "the other servers" } else { "replication" };
-                let from = match (fault == ServerFault::Partition, is_cut) {
-                    (true, true) => format!("the clients and {peers}"),
-                    (true, false) => "the clients".to_owned(),
-                    (false, true) => peers.to_owned(),
-                    (false, false) => {
-                        // A paused server runs the command when it resumes.
-                        let _ = attempt(self.servers.set_partitioned(index, false)).await;
-                        return Ok(None);
-                    }
-                };
-                if fault == ServerFault::Partition {
-                    node.relay.black_hole();
-                }
-                let link = format!("the network of {}", called(index));
-                self.log.fault(&link, format!("is partitioned from {from}"));
-                sleep(time).await;
-                self.log.fault(link, Fault::WORKS);
-                node.relay.heal();
-                let _ = attempt(self.servers.set_partitioned(index, false)).await;
+                let Some(from) = self.partition_for(index, fault, time).await else { return Ok(None) };
                 format!("is partitioned from {from} for {time:.1?}")
             }
         };
-        let role = if was_primary && lock(&self.roles).shards > 0 { " (leader)" } else { "" };
-        Ok(Some(Injected { target: index, was_primary, description: format!("{}{role} {state}", called(index)) }))
+        let role = if is_primary && lock(&self.roles).shards > 0 { " (leader)" } else { "" };
+        let description = format!("{}{role} {state}", server_name(index));
+        Ok(Some(Injected { target: index, was_primary: is_primary, description }))
     }
 
-    /// Promotes another server, after killing the leader if it `crashes`. Returns `None` if that is skipped.
-    pub(super) async fn fail_over(&self, crashes: bool) -> Played<Option<Injected>> {
+    async fn kill_for(&self, target: Target, time: Duration) -> TrialResult {
+        let server = &self.servers.all()[target.index];
+        server.kill()?;
+        self.log.fault(server_name(target.index), "is killed");
+        sleep(time).await;
+
+        // The server may not become ready before another fault ends, so a timeout is not an error.
+        let restarted = timeout(COMMAND_TIMEOUT, server.restart(Data::Kept)).await.unwrap_or(Ok(()));
+        match restarted {
+            Ok(()) | Err(ServerError::NotReady { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        if target.is_primary {
+            attempt(self.servers.restore_primary(target.index)).await?;
+        }
+        self.log.fault(server_name(target.index), Fault::WORKS);
+        Ok(())
+    }
+
+    async fn pause_for(&self, index: usize, time: Duration) -> TrialResult {
+        let server = &self.servers.all()[index];
+        server.stop()?;
+        self.log.fault(server_name(index), "is paused");
+        sleep(time).await;
+        self.log.fault(server_name(index), Fault::WORKS);
+        Ok(server.continue_()?)
+    }
+
+    /// Partitions a server for `time`. Returns what it was partitioned from, or `None` if no partition took effect.
+    async fn partition_for(&self, index: usize, fault: ServerFault, time: Duration) -> Option<String> {
+        let relay = &self.nodes[index].relay;
+        let are_peers_blocked = attempt(self.servers.set_partitioned(index, true)).await.unwrap_or(false);
+        let mut blocked = Vec::new();
+        if fault == ServerFault::Partition {
+            relay.black_hole();
+            blocked.push("the clients");
+        }
+        if are_peers_blocked {
+            blocked.push(if self.servers.is_consensus_group() { "the other servers" } else { "replication" });
+        }
+        if blocked.is_empty() {
+            // Undo the command anyway, since a paused server runs it when it resumes.
+            let _ = attempt(self.servers.set_partitioned(index, false)).await;
+            return None;
+        }
+
+        let from = blocked.join(" and ");
+        let network = format!("the network of {}", server_name(index));
+        self.log.fault(&network, format!("is partitioned from {from}"));
+        sleep(time).await;
+        self.log.fault(network, Fault::WORKS);
+        relay.heal();
+        let _ = attempt(self.servers.set_partitioned(index, false)).await;
+        Some(from)
+    }
+
+    /// Promotes another server, as an operator would. Returns `None` if that is skipped.
+    pub(super) async fn fail_over(&self, failover: Failover) -> TrialResult<Option<Injected>> {
         let target = lock(&self.roles).leader();
         let start = Clock::system().now();
+        let primary_crashes = failover == Failover::AfterCrash;
         let description = if self.servers.replaces_leader() {
-            if crashes {
+            if primary_crashes {
                 return Ok(None);
             }
-            // After a timeout, it may still take effect.
-            let is_confirmed = attempt(self.servers.hand_over()).await?.is_some();
+            // After a timeout, the failover may still take effect.
+            let is_confirmed = attempt(self.servers.hand_over()).await?;
             if is_confirmed { "planned failover" } else { "planned failover, which is not confirmed" }
-        } else {
-            if !self.servers.has_standby() || self.is_promoted.swap(true, Ordering::Relaxed) {
+        } else if self.servers.has_standby() {
+            let was_promoted = self.is_promoted.swap(true, Ordering::Relaxed);
+            if was_promoted {
                 return Ok(None);
             }
-            self.promote_replica(crashes).await?;
-            if crashes { "the primary is killed, and its replica is promoted" } else { "planned failover" }
+            self.promote_replica(primary_crashes).await?;
+            if primary_crashes { "the primary is killed, and its replica is promoted" } else { "planned failover" }
+        } else {
+            return Ok(None);
         };
-        let of = "an operator".to_owned();
-        self.log.tell(Line::Fault(Fault { at: start, of: of.clone(), state: "starts a failover".to_owned() }));
-        self.log.fault(of, Fault::DONE);
+
+        let actor = "an operator";
+        self.log.record(Line::Fault(Fault { at: start, of: actor.to_owned(), state: "starts a failover".to_owned() }));
+        self.log.fault(actor, Fault::DONE);
         Ok(Some(Injected { target, was_primary: true, description: description.to_owned() }))
     }
 
-    /// Promotes the second server, once that is running.
-    async fn promote_replica(&self, primary_crashes: bool) -> Played {
+    /// Promotes the replica, once it is running.
+    async fn promote_replica(&self, primary_crashes: bool) -> TrialResult {
         if primary_crashes {
-            // It stays dead, so it gets no other fault.
-            std::mem::forget(self.nodes[0].process.lock().await);
-            self.servers.kill(0)?;
-            self.log.fault(called(0), "is killed");
+            // The primary is never restarted. Keep its mutex locked, so that later kills and pauses are skipped.
+            std::mem::forget(self.nodes[PRIMARY].process.lock().await);
+            self.servers.kill(PRIMARY)?;
+            self.log.fault(server_name(PRIMARY), "is killed");
         }
-        let _running = self.nodes[1].process.lock().await;
-        let endpoints = timeout(PROMOTION_TIMEOUT, async {
+        let _running = self.nodes[REPLICA].process.lock().await;
+        let promotion = timeout(PROMOTION_TIMEOUT, async {
             loop {
                 match self.servers.hand_over().await {
                     Ok(endpoints) => return endpoints,
-                    // It is still starting.
+                    // The replica is still starting.
                     Err(_) => sleep(POLL_INTERVAL).await,
                 }
             }
         });
-        if let Some(endpoints) = endpoints.await.map_err(|_| Trouble::Endless(PROMOTION_TIMEOUT))? {
+        if let Some(endpoints) = promotion.await.map_err(|_| TrialError::timed_out(PROMOTION_TIMEOUT))? {
             *lock(&self.endpoints) = endpoints;
         }
         // The next fault may come before the next poll.
-        self.record_roles(&[Some(!primary_crashes), Some(true)], Clock::system().now());
+        let old_primary = if primary_crashes { PolledRole::NotPrimary } else { PolledRole::Primary };
+        self.record_roles(&[old_primary, PolledRole::Primary], Clock::system().now());
         Ok(())
     }
 
     /// Migrates slots for about `time`. Returns `None` if that is skipped.
     pub(super) async fn migrate_slots(&self, time: Duration) -> Option<Injected> {
-        if lock(&self.roles).shards < 2 || self.is_migrating.swap(true, Ordering::Relaxed) {
+        if lock(&self.roles).shards < 2 {
             return None;
         }
-        let of = "a slot migration".to_owned();
-        let start = Fault { at: Clock::system().now(), of: of.clone(), state: "starts".to_owned() };
-        // One that a failover interrupts stays unfinished, as it would until an operator repairs it.
+        let was_migrating = self.is_migrating.swap(true, Ordering::Relaxed);
+        if was_migrating {
+            return None;
+        }
+
+        let component = "a slot migration";
+        let start = Fault { at: Clock::system().now(), of: component.to_owned(), state: "starts".to_owned() };
+        // A migration that a failover interrupts stays unfinished, as it would until an operator repairs it.
         if let Ok(result) = timeout(time + COMMAND_TIMEOUT, self.servers.migrate_slots(time)).await {
             self.is_migrating.store(false, Ordering::Relaxed);
-            result.ok()?;
-            self.log.fault(of, Fault::DONE);
+            if result.is_err() {
+                return None;
+            }
+            self.log.fault(component, Fault::DONE);
         }
-        self.log.tell(Line::Fault(start));
+        self.log.record(Line::Fault(start));
         Some(Injected { target: 0, was_primary: false, description: format!("slots migrate for {time:.1?}") })
     }
 
@@ -249,17 +304,13 @@ impl Service {
     }
 }
 
-/// Returns whether each server considers itself a primary, if it responds within `limit`.
-async fn poll_roles(servers: &dyn Servers, limit: Duration) -> Vec<Option<bool>> {
-    let Some(probe) = servers.primary_probe() else { return Vec::new() };
-    let data_servers = servers.all().iter().take(servers.data_servers());
-    join_all(data_servers.map(async |server| timeout(limit, probe.succeeds(server.address())).await.ok())).await
-}
-
-/// Runs a command that may fail or hang because of another fault, and returns its result if it has one.
-async fn attempt<T>(command: impl Future<Output = Played<T>>) -> Played<Option<T>> {
-    match timeout(COMMAND_TIMEOUT, command).await {
-        Ok(Err(unsupported @ Trouble::NotApplicable(_))) => Err(unsupported),
-        result => Ok(result.ok().and_then(Result::ok)),
+/// Runs a command that may fail or hang because of another fault, and returns whether it succeeded. Fails only if the
+/// deployment does not support the command.
+async fn attempt<T>(command: impl Future<Output = TrialResult<T>>) -> TrialResult<bool> {
+    let Ok(result) = timeout(COMMAND_TIMEOUT, command).await else { return Ok(false) };
+    match result {
+        Ok(_) => Ok(true),
+        Err(unsupported @ TrialError::NotApplicable(_)) => Err(unsupported),
+        Err(_) => Ok(false),
     }
 }

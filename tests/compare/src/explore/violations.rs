@@ -4,17 +4,18 @@ use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::time::Duration;
 
-use lock_conformance::{Hold, Oracle, What};
+use lock_conformance::{History, Hold, Oracle, What};
 use lock_core::BootTime;
 use serde::{Deserialize, Serialize};
 
-use super::hazard::{Hazard, overlap};
+use super::hazard::Hazard;
 use super::incident::Incident;
 use super::round::Round;
 use super::schedule::{Fault, WorkerFault};
-use crate::Rule;
 use crate::checks::fencing;
-use crate::trial_log::{Deed, Fence, Line, history};
+use crate::rule::{Finding, Rule};
+use crate::span::Span;
+use crate::trial_log::{Access, Fence, Line, history, worker_of};
 
 /// How long a fault can have an effect after its recorded end.
 const MARGIN: Duration = Duration::from_secs(1);
@@ -37,63 +38,118 @@ pub(super) struct Violation {
     pub(super) kind: Kind,
     /// The hazard that puts it outside the backend's assumptions. Without one, it is a bug.
     pub(super) cause: Option<Hazard>,
-    /// The two acquisitions, in the order of their grants.
-    pub(super) holds: [Hold; 2],
+    /// The conflicting acquisition that was granted first.
+    pub(super) first: Hold,
+    pub(super) second: Hold,
+}
+
+/// Two acquisitions that together break a guarantee.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Conflict {
+    kind: Kind,
+    op: u64,
+    other_op: u64,
 }
 
 /// Returns the violations in a round, in the order of their second grants.
 pub(super) fn violations(round: &Round) -> Vec<Violation> {
     let history = history(&round.lines);
     let by_lock = history.holds_by_lock();
-    let holds: HashMap<u64, Hold> = by_lock.values().flatten().map(|hold| (hold.op, *hold)).collect();
-    let mut found: BTreeSet<(Kind, u64, u64)> = BTreeSet::new();
-    for violation in history.violations() {
-        let is_of_tokens = matches!(violation.oracle, Oracle::TokenTwice | Oracle::TokenChanged | Oracle::TokenOrder);
-        let ops = BTreeSet::from_iter(violation.evidence.into_iter().filter_map(|line| op(&Line::Lock(line))));
-        let kind = if is_of_tokens { Kind::BadToken } else { Kind::TwoHolders };
-        found.extend(ops.first().zip(ops.last()).map(|(one, other)| (kind, *one, *other)));
-    }
-    for finding in fencing::findings(&round.lines, &by_lock) {
-        let [Line::Effect(other), Line::Effect(write)] = finding.evidence.as_slice() else { continue };
-        let Some((later, writer)) = holds.get(&other.op).zip(holds.get(&write.op)) else { continue };
-        let is_harm = match finding.rule {
-            // If the requests were concurrent, either token may be the higher one.
-            Rule::NoStaleWrite(Fence::ReadsAndWrites) => writer.granted < later.asked,
-            rule => rule == Rule::NoLostUpdate(Fence::ReadsAndWrites),
-        };
-        found.extend(is_harm.then_some((Kind::StaleWrite, write.op, other.op)));
-    }
-    let mut runs: HashMap<u64, u64> = HashMap::new();
-    for line in &round.lines {
-        if let Line::Effect(run) = line
-            && let (Fence::None, Deed::Written(period)) = (run.fence, run.deed)
-        {
-            found.extend(runs.insert(period, run.op).map(|first| (Kind::RepeatedJob, first, run.op)));
-        }
-    }
+    let by_op: HashMap<u64, Hold> = by_lock.values().flatten().map(|hold| (hold.op, *hold)).collect();
 
-    let mut violations = Vec::from_iter(found.into_iter().filter_map(|(kind, one, other)| {
-        let mut holds = [*holds.get(&one)?, *holds.get(&other)?];
+    let mut conflicts = BTreeSet::new();
+    conflicts.extend(lock_conflicts(&history));
+    conflicts.extend(stale_writes(&fencing::findings(&round.lines, &by_lock), &by_op));
+    conflicts.extend(repeated_jobs(&round.lines));
+
+    let mut violations = Vec::new();
+    for Conflict { kind, op, other_op } in conflicts {
+        let Some(one) = by_op.get(&op) else { continue };
+        let Some(other) = by_op.get(&other_op) else { continue };
+        let mut holds = [*one, *other];
         holds.sort_by_key(|hold| hold.granted);
-        Some(Violation { kind, cause: cause(round, kind, holds), holds })
-    }));
-    violations.sort_by_key(|violation| violation.holds[1].granted);
+        let [first, second] = holds;
+        violations.push(Violation { kind, cause: cause(round, kind, first, second), first, second });
+    }
+    violations.sort_by_key(|violation| violation.second.granted);
     violations
 }
 
+/// Finds concurrent holders and bad tokens.
+fn lock_conflicts(history: &History) -> Vec<Conflict> {
+    let mut conflicts = Vec::new();
+    for violation in history.violations() {
+        let kind = match violation.oracle {
+            Oracle::TokenTwice | Oracle::TokenChanged | Oracle::TokenOrder => Kind::BadToken,
+            _ => Kind::TwoHolders,
+        };
+        let ops = BTreeSet::from_iter(violation.evidence.into_iter().filter_map(|line| op_of(&Line::Lock(line))));
+        if let Some(&op) = ops.first()
+            && let Some(&other_op) = ops.last()
+        {
+            conflicts.push(Conflict { kind, op, other_op });
+        }
+    }
+    conflicts
+}
+
+/// Finds the stale writes and lost updates at a counter that fences both reads and writes.
+fn stale_writes(findings: &[Finding], holds_by_op: &HashMap<u64, Hold>) -> Vec<Conflict> {
+    let mut conflicts = Vec::new();
+    for finding in findings {
+        let [Line::Effect(other), Line::Effect(write)] = finding.evidence.as_slice() else { continue };
+        let Some(other_holder) = holds_by_op.get(&other.op) else { continue };
+        let Some(writer) = holds_by_op.get(&write.op) else { continue };
+        let is_violation = match finding.rule {
+            // If the requests were concurrent, either token may be the higher one.
+            Rule::NoStaleWrite(Fence::ReadsAndWrites) => writer.granted < other_holder.asked,
+            Rule::NoLostUpdate(Fence::ReadsAndWrites) => true,
+            _ => false,
+        };
+        if is_violation {
+            conflicts.push(Conflict { kind: Kind::StaleWrite, op: write.op, other_op: other.op });
+        }
+    }
+    conflicts
+}
+
+/// Finds runs of the periodic job in the same period. The workload logs each run as an unfenced write of its period.
+fn repeated_jobs(lines: &[Line]) -> Vec<Conflict> {
+    let mut conflicts = Vec::new();
+    let mut op_by_period = HashMap::new();
+    for line in lines {
+        if let Line::Effect(run) = line
+            && run.fence == Fence::None
+            && let Access::Written(period) = run.deed
+        {
+            let previous_run = op_by_period.insert(period, run.op);
+            if let Some(op) = previous_run {
+                conflicts.push(Conflict { kind: Kind::RepeatedJob, op, other_op: run.op });
+            }
+        }
+    }
+    conflicts
+}
+
 /// Returns the last hazard between the first request and the second grant that the guarantee does not cover.
-fn cause(round: &Round, kind: Kind, [first, second]: [Hold; 2]) -> Option<Hazard> {
+fn cause(round: &Round, kind: Kind, first: Hold, second: Hold) -> Option<Hazard> {
     let uncovered = match kind {
         Kind::TwoHolders => &round.assumptions.exclusion,
         Kind::BadToken | Kind::StaleWrite => &round.assumptions.tokens,
         Kind::RepeatedJob => &round.assumptions.jobs,
     };
-    let window = (first.asked - MARGIN, second.granted);
-    let hazards = round.hazards.iter().filter(|(hazard, span)| uncovered.contains(hazard) && overlap(*span, window));
-    // Clock skew needs another event, which is the simpler explanation if it suffices.
-    hazards
-        .max_by_key(|(hazard, span)| (*hazard != Hazard::ClockSkew, span.0, Reverse(*hazard)))
-        .map(|(hazard, _)| *hazard)
+    let window = Span::new(first.asked - MARGIN, second.granted);
+    let candidates = round
+        .hazards
+        .iter()
+        .filter(|occurrence| uncovered.contains(&occurrence.hazard) && occurrence.span.overlaps(window));
+    let best = candidates.max_by_key(|occurrence| {
+        // Clock skew needs another event, which is the simpler explanation if it suffices.
+        let is_simple = occurrence.hazard != Hazard::ClockSkew;
+        let tie_breaker = Reverse(occurrence.hazard);
+        (is_simple, occurrence.span.start, tie_breaker)
+    })?;
+    Some(best.hazard)
 }
 
 /// Counts the leases that were lost although, for one TTL, their worker had no fault and at most one server of three or
@@ -101,39 +157,48 @@ fn cause(round: &Round, kind: Kind, [first, second]: [Hold; 2]) -> Option<Hazard
 pub(super) fn healthy_losses(round: &Round) -> usize {
     let history = history(&round.lines);
     let losses = history.events().iter().filter(|event| event.what == What::Lost);
-    let is_healthy = |worker: u32, at: BootTime| {
-        let is_recent =
-            |incident: &&Incident| incident.from <= at + MARGIN && at <= incident.until + round.ttl + MARGIN;
-        let mut failed = BTreeSet::new();
-        for Incident { step, injected, .. } in round.incidents.iter().filter(is_recent) {
-            match step.fault {
-                // Neither a client's wall clock nor a reconnect should cost it a lease.
-                Fault::Worker(_, WorkerFault::ClockJump(_) | WorkerFault::ConnectionReset) => {}
-                Fault::Worker(..) if injected.target == worker as usize => return false,
-                Fault::Server(..) | Fault::ManualFailover => _ = failed.insert(injected.target),
-                _ => {}
-            }
+    losses.filter(|loss| was_healthy(round, loss.process(), loss.at)).count()
+}
+
+/// Returns whether `worker` should have been able to extend its leases during the TTL before `at`.
+fn was_healthy(round: &Round, worker: u32, at: BootTime) -> bool {
+    let mut failed_servers = BTreeSet::new();
+    for Incident { step, injected, span } in &round.incidents {
+        let is_recent = span.start <= at + MARGIN && at <= span.end + round.ttl + MARGIN;
+        if !is_recent {
+            continue;
         }
-        failed.len() <= usize::from(round.topology.servers >= 3)
-    };
-    losses.filter(|loss| is_healthy(loss.process(), loss.at)).count()
+        match step.fault {
+            // Neither a client's wall clock nor a reconnect should cost it a lease.
+            Fault::Worker(_, WorkerFault::ClockJump(_) | WorkerFault::ConnectionReset) => {}
+            Fault::Worker(..) if injected.target == worker as usize => return false,
+            Fault::Server(..) | Fault::ManualFailover => {
+                failed_servers.insert(injected.target);
+            }
+            _ => {}
+        }
+    }
+    let tolerated_failures = if round.topology.servers >= 3 { 1 } else { 0 };
+    failed_servers.len() <= tolerated_failures
 }
 
 impl Violation {
-    /// Returns the lines that show it: the two acquisitions, and the faults until they ended.
+    /// Returns the lines that show the violation: the two acquisitions, and the faults until they ended.
     pub(super) fn timeline(&self, lines: &[Line]) -> Vec<Line> {
-        let end = self.holds[0].end.max(self.holds[1].end);
-        let is_involved = |process: u32| self.holds.iter().any(|hold| hold.op >> u32::BITS == u64::from(process));
+        let holds = [self.first, self.second];
+        let end = self.first.end.max(self.second.end);
+        let is_involved = |process: u32| holds.iter().any(|hold| worker_of(hold.op) == process);
         let is_shown = |line: &&Line| match line {
             Line::Fault(fault) => fault.at <= end,
             Line::Lock(lock_conformance::Line::Process(event)) => event.at <= end && is_involved(event.process),
-            line => self.holds.iter().any(|hold| Some(hold.op) == op(line)),
+            line => holds.iter().any(|hold| Some(hold.op) == op_of(line)),
         };
         lines.iter().filter(is_shown).cloned().collect()
     }
 }
 
-fn op(line: &Line) -> Option<u64> {
+/// Returns the acquisition that a line belongs to, if any.
+fn op_of(line: &Line) -> Option<u64> {
     match line {
         Line::Effect(effect) => Some(effect.op),
         Line::Lock(lock_conformance::Line::Event(event)) => Some(event.op),

@@ -1,22 +1,20 @@
 //! The worker processes of a round, and their faults.
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_core::internal::lock;
 use lock_lab::{Direction, Flow, Relay, WallClocks};
-use tokio::process::Child;
 use tokio::time::sleep;
 
 use super::incident::{Injected, clock_jump};
 use super::schedule::{WORKERS, WorkerFault};
 use super::server_faults::Service;
-use crate::child::Part;
-use crate::error::Played;
+use crate::child::protocol::Role;
+use crate::error::TrialResult;
 use crate::network::Network;
 use crate::trial_log::TrialLog;
-use crate::worker_handle::{Worker, start_resource};
+use crate::worker_handle::{ResourceProcess, Worker, start_resource};
 
 /// The latency of the responses to the first worker. Without it, a holder is mostly notified of a lost lock before the
 /// next client receives its grant, which hides that both could have held it.
@@ -28,19 +26,20 @@ pub(super) struct Workers<'a> {
     ttl: Duration,
     url_suffix: String,
     seed: u64,
-    resource: (Child, SocketAddr),
+    resource: ResourceProcess,
     clocks: WallClocks,
     slots: [Slot; WORKERS],
     started: AtomicU32,
 }
 
+/// The place of one worker. When the worker is killed, its replacement inherits the slot and the clock.
 #[derive(Default)]
 struct Slot {
     worker: Mutex<Option<Arc<Worker>>>,
     clock_offset: AtomicI64,
-    /// Locked during a fault of the process. Another one is skipped meanwhile.
+    /// Locked during a fault of the process. Any other such fault is skipped meanwhile.
     process: tokio::sync::Mutex<()>,
-    /// The same for its network.
+    /// Locked during a fault of the worker's network, for the same purpose.
     network: tokio::sync::Mutex<()>,
 }
 
@@ -51,7 +50,7 @@ impl<'a> Workers<'a> {
         url_suffix: String,
         seed: u64,
         log: &TrialLog,
-    ) -> Played<Self> {
+    ) -> TrialResult<Self> {
         let resource = start_resource(log).await?;
         let clocks = WallClocks::new(WORKERS)?;
         let slots = Default::default();
@@ -64,10 +63,17 @@ impl<'a> Workers<'a> {
     }
 
     /// Injects a fault, and ends it after `time`. Returns `None` if it is skipped.
-    pub(super) async fn inject(&self, index: usize, fault: WorkerFault, time: Duration) -> Played<Option<Injected>> {
+    pub(super) async fn inject(
+        &self,
+        index: usize,
+        fault: WorkerFault,
+        time: Duration,
+    ) -> TrialResult<Option<Injected>> {
         let slot = &self.slots[index];
-        let is_of_process = matches!(fault, WorkerFault::Kill | WorkerFault::Pause | WorkerFault::ClockJump(_));
-        let Ok(_busy) = (if is_of_process { &slot.process } else { &slot.network }).try_lock() else { return Ok(None) };
+        let is_process_fault = matches!(fault, WorkerFault::Kill | WorkerFault::Pause | WorkerFault::ClockJump(_));
+        let mutex = if is_process_fault { &slot.process } else { &slot.network };
+        let Ok(_busy) = mutex.try_lock() else { return Ok(None) };
+
         let worker = self.worker(index);
         let network = worker.network();
         let number = worker.number();
@@ -79,24 +85,29 @@ impl<'a> Workers<'a> {
                 "is killed".to_owned()
             }
             WorkerFault::Pause => {
-                worker.stops()?;
+                worker.pause()?;
                 sleep(time).await;
-                worker.goes_on()?;
+                worker.resume()?;
                 format!("is paused for {time:.1?}")
             }
             WorkerFault::ClockJump(ttls) => {
-                let (offset, state) = clock_jump(&slot.clock_offset, self.ttl, ttls);
-                self.clocks.set_offset(index, offset)?;
-                self.log.fault(format!("worker {number}"), &state);
-                state
+                let jump = clock_jump(&slot.clock_offset, self.ttl, ttls);
+                self.clocks.set_offset(index, jump.new_offset)?;
+                self.log.fault(format!("worker {number}"), &jump.description);
+                jump.description
             }
-            WorkerFault::ConnectionReset => network.reset().map(|()| "loses its connections".to_owned())?,
-            WorkerFault::Partition(servers) => {
-                if u32::from(servers).trailing_zeros() as usize >= network.addresses().len() {
+            WorkerFault::ConnectionReset => {
+                network.reset()?;
+                "loses its connections".to_owned()
+            }
+            WorkerFault::Partition(mask) => {
+                let is_blocked = |server: usize| mask & (1 << server) != 0;
+                let server_count = network.addresses().len();
+                if !(0..server_count).any(is_blocked) {
                     return Ok(None);
                 }
-                network.block(|server| servers & (1 << server) != 0)?;
-                let from = if servers == u8::MAX { "all" } else { "some" };
+                network.block(is_blocked)?;
+                let from = if mask == u8::MAX { "all" } else { "some" };
                 format!("is partitioned from {from} servers for {time:.1?}")
             }
             WorkerFault::OneWayPartition(direction) => {
@@ -108,9 +119,10 @@ impl<'a> Workers<'a> {
                 format!("has a slow network for {time:.1?}")
             }
         };
-        if !is_of_process {
+
+        if !is_process_fault {
             sleep(time).await;
-            network.heals();
+            network.heal();
             add_latency(index, network);
         }
         Ok(Some(Injected {
@@ -122,7 +134,9 @@ impl<'a> Workers<'a> {
 
     /// Points the workers at these indexes to the service's current address.
     pub(super) fn redirect(&self, indexes: impl Iterator<Item = usize>) {
-        indexes.for_each(|index| self.worker(index).network().leads_to(&self.service.addresses()));
+        for index in indexes {
+            self.worker(index).network().redirect_to(&self.service.addresses());
+        }
     }
 
     /// Returns the numbers of the running workers.
@@ -131,7 +145,7 @@ impl<'a> Workers<'a> {
     }
 
     /// Kills all workers. Fails if one has exited by itself.
-    pub(super) fn stop(&self) -> Played {
+    pub(super) fn stop(&self) -> TrialResult {
         (0..WORKERS).try_for_each(|index| kill(&self.worker(index)))
     }
 
@@ -139,16 +153,16 @@ impl<'a> Workers<'a> {
         lock(&self.slots[index].worker).clone().expect("start has filled every slot")
     }
 
-    async fn spawn(&self, index: usize) -> Played {
+    async fn spawn(&self, index: usize) -> TrialResult {
         let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
         let network = Network::new(format!("worker {number}'s network"), &self.service.addresses(), &self.log).await?;
         add_latency(index, &network);
-        let to_resource = Relay::to(self.resource.1).await?;
+        let to_resource = Relay::to(self.resource.address).await?;
         let url = self.service.servers().url(&network.addresses()) + &self.url_suffix;
         let seed = self.seed.wrapping_add(number.into());
-        let part = Part::Workload { number, url, resource: to_resource.address(), ttl: self.ttl, seed };
+        let role = Role::Workload { number, url, resource: to_resource.address(), ttl: self.ttl, seed };
         let clock = self.clocks.variables(index);
-        let worker = Worker::new(number, &part, &clock, Vec::new(), (network, to_resource), &self.log)?;
+        let worker = Worker::new(number, &role, &clock, Vec::new(), network, to_resource, &self.log)?;
         *lock(&self.slots[index].worker) = Some(Arc::new(worker));
         Ok(())
     }
@@ -160,7 +174,7 @@ fn add_latency(index: usize, network: &Network) {
     }
 }
 
-fn kill(worker: &Worker) -> Played {
+fn kill(worker: &Worker) -> TrialResult {
     worker.check_running()?;
-    worker.is_killed()
+    worker.kill()
 }

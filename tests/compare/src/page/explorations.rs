@@ -6,7 +6,7 @@ use crate::report::Report;
 use crate::timeline;
 
 impl Report {
-    pub(super) fn explored(&self) -> Markup {
+    pub(super) fn exploration_sections(&self) -> Markup {
         html! {
             @if !self.explorations.is_empty() {
                 h2 #explored { "Random schedules" }

@@ -1,4 +1,4 @@
-//! What happened, at a glance.
+//! The table of outcomes, with a row for each deployment and a column for each scenario.
 use maud::{Markup, html};
 
 use crate::outcome::{NOTATION, Outcome};
@@ -7,7 +7,8 @@ use crate::scenarios::title;
 
 impl Report {
     pub(super) fn matrix(&self) -> Markup {
-        let (scenarios, deployments) = self.rows_and_columns();
+        let scenarios = self.scenarios();
+        let deployments = self.deployments();
         html! {
             h2 #matrix { "Outcomes by scenario" }
             p { "Select a cell to see the timeline of one trial." }
@@ -22,39 +23,45 @@ impl Report {
                     @for deployment in deployments {
                         tr {
                             th scope="row" { (deployment) }
-                            @for id in &scenarios { (self.field(id, deployment)) }
+                            @for id in &scenarios { (self.matrix_cell(id, deployment)) }
                         }
                     }
                 }
             }
             dl.legend {
                 @for outcome in Outcome::ALL {
-                    @let (word, meaning) = outcome.says();
-                    div { dt class=(class(outcome)) { (outcome.mark()) " " (word) } dd { (meaning) } }
+                    div {
+                        dt class=(css_class(outcome)) { (outcome.mark()) " " (outcome.name()) }
+                        dd { (outcome.meaning()) }
+                    }
                 }
                 @for (mark, meaning) in NOTATION { div { dt { (mark) } dd { (meaning) } } }
             }
         }
     }
 
-    fn field(&self, scenario: &str, deployment: &str) -> Markup {
+    fn matrix_cell(&self, scenario: &str, deployment: &str) -> Markup {
         let Some(cell) = self.cell(scenario, deployment) else { return html! { td {} } };
-        let class = cell.outcome().map_or("", |(outcome, _)| class(outcome));
-        html! { td class=(class) title=(cell.says()) { (self.link(scenario, deployment, &cell.mark())) } }
+        let class = cell.outcome().map_or("", css_class);
+        html! { td class=(class) title=(cell.describe()) { (self.link(scenario, deployment, &cell.mark())) } }
     }
 }
 
 impl Cell {
-    /// Good, fair or bad, with the words for it.
+    /// Returns the description of the outcome, colored by its severity.
     pub(super) fn badge(&self) -> Markup {
-        html! { span class={ "badge " (self.outcome().map_or("", |(outcome, _)| class(outcome))) } { (self.says()) } }
+        html! { span class={ "badge " (self.outcome().map_or("", css_class)) } { (self.describe()) } }
     }
 }
 
-fn class(outcome: Outcome) -> &'static str {
+fn css_class(outcome: Outcome) -> &'static str {
     match outcome {
-        Outcome::Fine => "good",
-        Outcome::Late | Outcome::Stuck | Outcome::Fence | Outcome::FullFence | Outcome::Two => "fair",
-        Outcome::Tokens | Outcome::Harmed => "bad",
+        Outcome::NoViolation => "good",
+        Outcome::LateNotification
+        | Outcome::OrphanedLock
+        | Outcome::StaleWrite
+        | Outcome::LostUpdate
+        | Outcome::TwoHolders => "fair",
+        Outcome::BadToken | Outcome::FencingFailed => "bad",
     }
 }

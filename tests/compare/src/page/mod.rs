@@ -1,4 +1,4 @@
-//! A report as one self-contained page for a browser.
+//! Renders a report as a self-contained HTML page, and its summary as SVG.
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::report::{Cell, Report};
@@ -13,20 +13,20 @@ mod summary_html;
 mod summary_svg;
 mod wait_plots;
 
-/// Nothing may be loaded, whatever a name or a message contains.
+/// The content security policy: the page loads nothing, whatever a name or a message contains.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
 
 impl Report {
     /// Returns the picture `summary`, or the timeline of the cell with this [name](Cell::name).
     pub(crate) fn picture(&self, name: &str) -> Option<Markup> {
         if name == "summary" {
-            return self.overview();
+            return self.summary_svg();
         }
         let cell = self.cells.iter().find(|cell| cell.name() == name && !cell.example.is_empty())?;
-        Some(timeline::alone(&cell.title(), &cell.example))
+        Some(timeline::draw_standalone(&cell.title(), &cell.example))
     }
 
-    /// Everything, for readers who have never heard of it.
+    /// Returns the whole page, which is written for readers who are new to distributed locks.
     pub(crate) fn page(&self) -> Markup {
         html! {
             (DOCTYPE)
@@ -57,8 +57,8 @@ impl Report {
                             "than the highest it has seen. "
                             (self.link("S1", "redis", "Scenario S1 shows an example."))
                         }
-                        @if !self.cells.is_empty() { (self.matrix()) (self.times()) (self.stories()) }
-                        (self.explored())
+                        @if !self.cells.is_empty() { (self.matrix()) (self.wait_plots()) (self.scenario_sections()) }
+                        (self.exploration_sections())
                         (self.debate())
                         (self.method())
                     }
@@ -82,8 +82,8 @@ impl Report {
             }
             ul {
                 @for (program, version) in &self.servers { li { (program) ": " (version) } }
-                @for cell in self.cells.iter().filter(|cell| !cell.troubles.is_empty()) {
-                    li { (cell.name()) " did not complete: " (cell.troubles.join("; ")) }
+                @for cell in self.cells.iter().filter(|cell| !cell.errors.is_empty()) {
+                    li { (cell.name()) " did not complete: " (cell.errors.join("; ")) }
                 }
             }
             p {
@@ -93,17 +93,17 @@ impl Report {
         }
     }
 
-    /// A link to a cell's picture, or only the words if there is none.
-    fn link(&self, scenario: &str, service: &str, says: &str) -> Markup {
-        match self.cell(scenario, service) {
-            Some(cell) if !cell.example.is_empty() => html! { a href={ "#" (cell.name()) } { (says) } },
-            _ => html! { (says) },
+    /// Returns a link to a cell's timeline, or plain text if the cell has none.
+    fn link(&self, scenario: &str, deployment: &str, text: &str) -> Markup {
+        match self.cell(scenario, deployment) {
+            Some(cell) if !cell.example.is_empty() => html! { a href={ "#" (cell.name()) } { (text) } },
+            _ => html! { (text) },
         }
     }
 }
 
 impl Cell {
-    /// How it is called within the page, and on the command line.
+    /// Returns the cell's name, which is its anchor in the page and its argument for `--picture`.
     pub(crate) fn name(&self) -> String {
         format!("{}-{}", self.scenario, self.backend)
     }

@@ -1,4 +1,4 @@
-//! What was said about Redlock, and what the runs show.
+//! The section that compares the published arguments about Redlock with the results.
 use maud::{Markup, html};
 
 use crate::outcome::Outcome;
@@ -13,9 +13,10 @@ struct Point {
     scenario: &'static str,
     critic: &'static str,
     author: &'static str,
-    /// What it means if the scenario harmed Redlock as it was published, and if it did not.
-    harmed: &'static str,
-    fine: &'static str,
+    /// The conclusion if the scenario caused a violation on the published Redlock algorithm.
+    if_violated: &'static str,
+    /// The conclusion otherwise.
+    if_passed: &'static str,
 }
 
 const POINTS: [Point; 4] = [
@@ -27,9 +28,9 @@ const POINTS: [Point; 4] = [
         author: "A pause after acquisition affects every lock that expires, not only Redlock. A resource that can \
                  check tokens may not need a strong lock at all, and could use Redlock's unique random value for a \
                  compare-and-set instead.",
-        harmed: "Both are right about the pause: no lock service prevented the stale write. Checking fencing tokens \
-                 did, and fencelock's redlock backend provides increasing tokens.",
-        fine: "These trials found no violation.",
+        if_violated: "Both are right about the pause: no lock service prevented the stale write. Checking fencing \
+                      tokens did, and fencelock's redlock backend provides increasing tokens.",
+        if_passed: "These trials found no violation.",
     },
     Point {
         scenario: "S2",
@@ -37,8 +38,8 @@ const POINTS: [Point; 4] = [
                  has already expired and believes that it holds the lock.",
         author: "Redlock reads the clock before it sends the requests and again after it has a majority. If the lease \
                  expired in between, the acquisition fails.",
-        harmed: "The client accepted the expired grant.",
-        fine: "Sanfilippo is right: no client accepted the expired grant.",
+        if_violated: "The client accepted the expired grant.",
+        if_passed: "Sanfilippo is right: no client accepted the expired grant.",
     },
     Point {
         scenario: "S12",
@@ -46,25 +47,31 @@ const POINTS: [Point; 4] = [
                  obtain a majority.",
         author: "Clock jumps are avoidable: do not set the clock manually, and configure ntpd to slew it instead of \
                  stepping it. He agrees that Redis should use a monotonic clock.",
-        harmed: "Kleppmann's scenario reproduces: a clock jump on a single server produced two holders. Redis still \
-                 expires keys by the wall clock.",
-        fine: "These trials found no violation.",
+        if_violated: "Kleppmann's scenario reproduces: a clock jump on a single server produced two holders. Redis \
+                      still expires keys by the wall clock.",
+        if_passed: "These trials found no violation.",
     },
     Point {
         scenario: "S9",
         critic: "A server that crashes and restarts immediately loses the locks that it has not persisted. Delaying \
                  the restart helps, but again depends on accurate timing.",
         author: "Delay the restart for longer than the maximum TTL, or fsync every lock to disk.",
-        harmed: "Both are right: without the delay, two clients held the lock. fencelock's redlock backend enforces \
-                 the delay itself, and granted no new lock until it had elapsed.",
-        fine: "These trials found no violation.",
+        if_violated: "Both are right: without the delay, two clients held the lock. fencelock's redlock backend \
+                      enforces the delay itself, and granted no new lock until it had elapsed.",
+        if_passed: "These trials found no violation.",
     },
 ];
 
 impl Report {
-    /// Nothing where Redlock was not played.
+    /// Returns the section, which is empty if the run did not include `redlock-classic`.
     pub(super) fn debate(&self) -> Markup {
-        let points: Vec<_> = POINTS.iter().filter_map(|point| Some((point, self.outcome_of(point)?))).collect();
+        let mut points = Vec::new();
+        for point in &POINTS {
+            if let Some(outcome) = self.outcome_of(point) {
+                let conclusion = if outcome == Outcome::NoViolation { point.if_passed } else { point.if_violated };
+                points.push((point, conclusion));
+            }
+        }
         if points.is_empty() {
             return html!();
         }
@@ -76,18 +83,18 @@ impl Report {
                 "lock, and its designer, " a href=(AUTHOR) { "Salvatore Sanfilippo" } ", published a rebuttal. Their "
                 "arguments are paraphrased below, next to the result of the scenario that tests each one."
             }
-            @for (point, outcome) in points {
+            @for (point, conclusion) in points {
                 section.point {
                     h3 { (title(point.scenario)) }
                     dl {
                         div { dt { "Kleppmann" } dd { (point.critic) } }
                         div { dt { "Sanfilippo" } dd { (point.author) } }
-                        div { dt { "Result" } dd { (if outcome > Outcome::Fine { point.harmed } else { point.fine }) } }
+                        div { dt { "Result" } dd { (conclusion) } }
                     }
                     p {
-                        @for service in ["redlock-classic", "redlock", "etcd"] {
-                            @if let Some(cell) = self.cell(point.scenario, service) {
-                                span.run { (self.link(point.scenario, service, service)) " " (cell.badge()) } " "
+                        @for deployment in ["redlock-classic", "redlock", "etcd"] {
+                            @if let Some(cell) = self.cell(point.scenario, deployment) {
+                                span.run { (self.link(point.scenario, deployment, deployment)) " " (cell.badge()) } " "
                             }
                         }
                     }
@@ -102,8 +109,8 @@ impl Report {
         }
     }
 
-    /// What became of Redlock as it was published.
+    /// Returns the outcome for the published Redlock algorithm.
     fn outcome_of(&self, point: &Point) -> Option<Outcome> {
-        self.cell(point.scenario, "redlock-classic")?.outcome().map(|(outcome, _)| outcome)
+        self.cell(point.scenario, "redlock-classic")?.outcome()
     }
 }

@@ -1,4 +1,4 @@
-//! Each scenario, with a picture of one run for each service.
+//! A section for each scenario, with the timeline of one trial for each deployment.
 use maud::{Markup, html};
 
 use crate::deployments::deployment;
@@ -8,8 +8,8 @@ use crate::scenarios::{Scenario, scenario};
 use crate::timeline;
 
 impl Report {
-    pub(super) fn stories(&self) -> Markup {
-        let (scenarios, _) = self.rows_and_columns();
+    pub(super) fn scenario_sections(&self) -> Markup {
+        let scenarios = self.scenarios();
         html! {
             h2 #stories { "Scenarios" }
             p {
@@ -17,16 +17,16 @@ impl Report {
                 "lock as the service sees it. Boxed numbers are the counter values read (outlined) and written "
                 "(filled); a cross marks a rejected request."
             }
-            (signs())
+            (legend())
             div.stories {
-                @for scenario in scenarios.into_iter().filter_map(scenario) { (self.story(scenario)) }
+                @for scenario in scenarios.into_iter().filter_map(scenario) { (self.scenario_section(scenario)) }
             }
         }
     }
 
-    fn story(&self, scenario: &Scenario) -> Markup {
+    fn scenario_section(&self, scenario: &Scenario) -> Markup {
         let cells: Vec<_> = self.cells.iter().filter(|cell| cell.scenario == scenario.id).collect();
-        let opened = worth_seeing(&cells);
+        let opened = most_instructive(&cells);
         html! {
             section #(scenario.id) {
                 h3 { (scenario.title) " (" (scenario.id) ")" }
@@ -34,7 +34,7 @@ impl Report {
                 div.runs {
                     @for cell in cells {
                         @if let Some(reason) = &cell.not_applicable {
-                            p.absent { (cell.backend) ": " (cell.says()) ", because " (reason) "." }
+                            p.absent { (cell.backend) ": " (cell.describe()) ", because " (reason) "." }
                         } @else {
                             details open[opened == Some(cell.name())] {
                                 summary { (cell.backend) " " (cell.badge()) }
@@ -49,19 +49,21 @@ impl Report {
     }
 }
 
-/// The first of the runs with the worst outcome. If all went well, one in which somebody had to wait; and one with servers, if there is any.
-fn worth_seeing(cells: &[&Cell]) -> Option<String> {
-    let worth = |cell: &Cell| {
-        let outcome = cell.outcome().map(|(outcome, _)| outcome);
-        let waits = outcome == Some(Outcome::Fine) && cell.outage().is_some();
-        (outcome, waits, deployment(&cell.backend).is_some_and(|deployment| deployment.program.is_some()))
+/// Returns the name of the cell whose timeline is open initially: the first with the worst outcome. Among equal
+/// outcomes, it prefers a safe one in which a client had to wait, and then a deployment that has servers.
+fn most_instructive(cells: &[&Cell]) -> Option<String> {
+    let rank = |cell: &Cell| {
+        let outcome = cell.outcome();
+        let waited_safely = outcome == Some(Outcome::NoViolation) && cell.outage().is_some();
+        let has_servers = deployment(&cell.backend).is_some_and(|deployment| deployment.program.is_some());
+        (outcome, waited_safely, has_servers)
     };
-    let most = cells.iter().map(|cell| worth(cell)).max()?;
-    cells.iter().find(|cell| worth(cell) == most).map(|cell| cell.name())
+    let highest = cells.iter().map(|cell| rank(cell)).max()?;
+    cells.iter().find(|cell| rank(cell) == highest).map(|cell| cell.name())
 }
 
-/// What the lines in the pictures mean.
-fn signs() -> Markup {
+/// Returns the legend of the timelines.
+fn legend() -> Markup {
     let line = |class: &str| html! { line class=(class) x1="0" x2="26" y1="8" y2="8" {} };
     let signs = [
         (line("has worker-1"), "holding the lock"),

@@ -62,7 +62,10 @@ fn table(rows: &[Row<'_>]) -> Markup {
 }
 
 fn cell(Assessment { grade, timeline, reason }: &Assessment) -> Markup {
-    let meaning = reason.as_ref().map_or(grade.meaning().to_owned(), |reason| format!("{}: {reason}", grade.meaning()));
+    let meaning = match reason {
+        Some(reason) => format!("{}: {reason}", grade.meaning()),
+        None => grade.meaning().to_owned(),
+    };
     html! {
         td class=(class(*grade)) title=(meaning) {
             @if let Some(timeline) = timeline {
@@ -74,6 +77,7 @@ fn cell(Assessment { grade, timeline, reason }: &Assessment) -> Markup {
     }
 }
 
+/// Returns the CSS class that colors a grade.
 pub(super) fn class(grade: Grade) -> &'static str {
     match grade {
         Grade::Survived => "good",

@@ -1,4 +1,4 @@
-//! The featured rows of the summary, as a picture for the README.
+//! Draws the featured rows of the summary as `docs/summary.svg`, which the README shows.
 use maud::{Markup, PreEscaped, html};
 
 use super::summary_html::class;
@@ -30,13 +30,16 @@ const LEGEND: [usize; Grade::ALL.len()] = [8, 104, 326, 452, 560];
 
 impl Report {
     /// Returns the picture as SVG, if the run has a summary.
-    pub(super) fn overview(&self) -> Option<Markup> {
+    pub(super) fn summary_svg(&self) -> Option<Markup> {
         let rows = Vec::from_iter(self.summary().into_iter().filter(|row| row.is_featured));
-        rows.first()?;
+        if rows.is_empty() {
+            return None;
+        }
+
         let mut parts = vec![legend(), headings(4 * LINE)];
         let mut top = 5 * LINE + PADDING;
         for group in rows.chunk_by(|one, other| one.backend == other.backend) {
-            parts.push(html! { line.lane x1=(MARGIN) x2=(WIDTH - MARGIN) y1=(top) y2=(top) {} });
+            parts.push(separator(top));
             for row in group {
                 let settings = textwrap::wrap(&row.settings, SETTINGS_CHARACTERS);
                 let height = settings.len() * LINE + PADDING;
@@ -47,7 +50,8 @@ impl Report {
                 top += height;
             }
         }
-        parts.push(html! { line.lane x1=(MARGIN) x2=(WIDTH - MARGIN) y1=(top) y2=(top) {} });
+        parts.push(separator(top));
+
         top += PADDING / 2;
         let mut notes = vec![format!("{STAR} {STAR_MEANING}. Clock skew: {}.", CLOCK_SKEW.meaning)];
         notes.extend(self.notes(&rows));
@@ -55,6 +59,7 @@ impl Report {
             top += LINE;
             parts.push(html! { text.small x=(MARGIN) y=(top) { (line) } });
         }
+
         let height = top + MARGIN;
         Some(html! {
             svg.picture.overview xmlns="http://www.w3.org/2000/svg" viewBox={ "0 0 " (WIDTH) " " (height) }
@@ -67,6 +72,10 @@ impl Report {
     }
 }
 
+fn separator(y: usize) -> Markup {
+    html! { line.lane x1=(MARGIN) x2=(WIDTH - MARGIN) y1=(y) y2=(y) {} }
+}
+
 fn legend() -> Markup {
     html! {
         @for (grade, left) in Grade::ALL.into_iter().zip(LEGEND) {
@@ -76,7 +85,7 @@ fn legend() -> Markup {
     }
 }
 
-/// Each heading has one word in each line, and ends one line below `baseline`.
+/// Draws the column headings, one word per line. Each is drawn upward, from one line below `baseline`.
 fn headings(baseline: usize) -> Markup {
     let heading = |text: &str, x: usize, class: &str| {
         html! {

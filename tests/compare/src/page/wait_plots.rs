@@ -1,21 +1,23 @@
-//! How long it took until the next one had the lock, trial by trial.
+//! Dot plots of the time until the next grant, with one dot per trial.
 use maud::{Markup, html};
 
 use crate::outcome::{Outcome, median};
 use crate::report::{Cell, Report};
 use crate::scenarios::title;
+use crate::timeline::round_to_tenth;
 
-/// The scenarios in which somebody has to wait.
-const WAITS: [&str; 4] = ["S0", "S4", "S14", "S16"];
+/// The scenarios in which a client has to wait for the lock.
+const SCENARIOS_WITH_WAIT: [&str; 4] = ["S0", "S4", "S14", "S16"];
 
+// The plot's width, the two ends of its axis, and the height of a row, in pixels.
 const WIDTH: f64 = 360.0;
 const LEFT: f64 = 134.0;
 const RIGHT: f64 = 306.0;
 const ROW: f64 = 18.0;
 
 impl Report {
-    pub(super) fn times(&self) -> Markup {
-        let plots: Vec<_> = WAITS.iter().filter_map(|scenario| self.plot(scenario)).collect();
+    pub(super) fn wait_plots(&self) -> Markup {
+        let plots: Vec<_> = SCENARIOS_WITH_WAIT.iter().filter_map(|scenario| self.plot(scenario)).collect();
         html! {
             @if !plots.is_empty() {
                 h2 #times { "Time until the next grant" }
@@ -26,18 +28,20 @@ impl Report {
     }
 
     fn plot(&self, scenario: &str) -> Option<Markup> {
-        // Where two had it at once, nobody had to wait.
-        let had_to_wait = |cell: &&Cell| cell.outcome().is_some_and(|(outcome, _)| outcome < Outcome::Two);
+        // With two concurrent holders, the second did not wait.
+        let had_to_wait = |cell: &&Cell| cell.outcome().is_some_and(|outcome| outcome < Outcome::TwoHolders);
         let cells: Vec<_> = self.cells.iter().filter(|cell| cell.scenario == scenario).filter(had_to_wait).collect();
         let longest = cells.iter().flat_map(|cell| &cell.outages_ms).copied().fold(0.0, f64::max);
         if longest == 0.0 {
             return None;
         }
+
         let end = round_up(longest);
-        let x = |millis: f64| ((LEFT + (RIGHT - LEFT) * millis / end) * 10.0).round() / 10.0;
+        let x = |millis: f64| round_to_tenth(LEFT + (RIGHT - LEFT) * millis / end);
         let y = |row: usize| ROW * (row as f64 + 1.0);
-        let medians: Vec<_> = cells.iter().map(|cell| self.time(scenario, &cell.backend).unwrap_or_default()).collect();
-        let told: Vec<_> =
+        let medians: Vec<_> =
+            cells.iter().map(|cell| self.median_wait(scenario, &cell.backend).unwrap_or_default()).collect();
+        let captions: Vec<_> =
             cells.iter().zip(&medians).map(|(cell, median)| format!("{} {median}", cell.backend)).collect();
         let height = y(cells.len()) + 8.0;
         let label = |millis: f64| if end < 1e3 { format!("{millis} ms") } else { format!("{} s", millis / 1e3) };
@@ -45,7 +49,7 @@ impl Report {
             figure {
                 figcaption { a href={ "#" (scenario) } { (title(scenario)) } }
                 svg.picture.plot viewBox={ "0 0 " (WIDTH) " " (height) } width=(WIDTH) height=(height) role="img"
-                    aria-label={ (title(scenario)) ". Time until the next grant: " (told.join(", ")) "." } {
+                    aria-label={ (title(scenario)) ". Time until the next grant: " (captions.join(", ")) "." } {
                     @for tick in [0.0, end / 2.0, end] {
                         line.lane x1=(x(tick)) x2=(x(tick)) y1="6" y2=(height - 16.0) {}
                         text.tick x=(x(tick)) y=(height - 4.0) { (label(tick)) }
@@ -60,15 +64,20 @@ impl Report {
         })
     }
 
-    /// How long nobody had the lock in a scenario.
-    fn time(&self, scenario: &str, service: &str) -> Option<String> {
-        let time = median(&self.cell(scenario, service)?.outages_ms)?.as_secs_f64();
-        Some(if time < 0.1 { format!("{:.0}\u{a0}ms", (time * 1e3).max(1.0)) } else { format!("{time:.1}\u{a0}s") })
+    /// Formats the median time that the lock had no holder in a scenario.
+    fn median_wait(&self, scenario: &str, deployment: &str) -> Option<String> {
+        let seconds = median(&self.cell(scenario, deployment)?.outages_ms)?.as_secs_f64();
+        if seconds < 0.1 {
+            let millis = (seconds * 1e3).max(1.0);
+            return Some(format!("{millis:.0}\u{a0}ms"));
+        }
+        Some(format!("{seconds:.1}\u{a0}s"))
     }
 }
 
-/// To a number that halves well.
+/// Rounds the end of the axis up, so that the middle of the axis is a round number too.
 fn round_up(millis: f64) -> f64 {
     let power = 10_f64.powf(millis.log10().floor());
-    [1.0, 2.0, 4.0, 6.0, 8.0].map(|times| times * power).into_iter().find(|end| *end >= millis).unwrap_or(10.0 * power)
+    let candidates = [1.0, 2.0, 4.0, 6.0, 8.0].map(|factor| factor * power);
+    candidates.into_iter().find(|end| *end >= millis).unwrap_or(10.0 * power)
 }

@@ -1,7 +1,7 @@
-use super::{Scenario, another_one_asks, ensure_lease_remains, increment};
-use crate::Order;
-use crate::error::Played;
-use crate::testbed::Stage;
+use super::{Scenario, contend_with_holder, ensure_lease_remains, increment};
+use crate::WorkerCommand;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S24",
@@ -10,29 +10,29 @@ pub(super) const SCENARIO: Scenario = Scenario {
             client requests the lock. The backup has neither the grant nor the latest fencing tokens.",
     source: "https://etcd.io/docs/v3.5/op-guide/recovery/",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
 /// Grants of another lock, which advance a revision further than a server's own writes after the restore.
 const GRANTS_SINCE_BACKUP: usize = 20;
 
-async fn play(s: &Stage) -> Played {
-    let [holder] = s.workers().await?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [holder] = testbed.workers().await?;
     increment(&holder).await?;
-    let backup = s.back_up().await?;
+    let backup = testbed.back_up().await?;
     increment(&holder).await?;
     for _ in 0..GRANTS_SINCE_BACKUP {
-        holder.does(Order::WarmUp).await?;
+        holder.run(WorkerCommand::WarmUp).await?;
     }
-    holder.acquires().await?;
-    holder.reads().await?;
-    s.partitions_during_recovery(&holder)?;
+    holder.acquire().await?;
+    holder.read().await?;
+    testbed.partition_during_recovery(&holder)?;
     // The clock of S3 advances in seconds, and no real restore takes less than one.
-    s.passes(s.ttl() / 25).await;
-    s.restore(&backup).await?;
-    ensure_lease_remains(s, &holder)?;
+    testbed.sleep(testbed.ttl() / 25).await;
+    testbed.restore(&backup).await?;
+    ensure_lease_remains(testbed, &holder)?;
 
     // A client that has seen later tokens or revisions might notice the restore.
-    let next = s.spawn_worker(&[]).await?;
-    another_one_asks(s, &holder, &next).await
+    let next = testbed.spawn_worker(&[]).await?;
+    contend_with_holder(testbed, &holder, &next).await
 }

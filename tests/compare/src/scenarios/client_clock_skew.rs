@@ -1,8 +1,8 @@
 use lock_lab::WallClocks;
 
 use super::{Scenario, increment};
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S23",
@@ -11,15 +11,15 @@ pub(super) const SCENARIO: Scenario = Scenario {
             token, tokens go backwards, and a fenced resource rejects the holder.",
     source: "https://aphyr.com/posts/299-the-trouble-with-timestamps",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [first] = s.workers().await?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [first] = testbed.workers().await?;
     increment(&first).await?;
 
     let clock = WallClocks::new(1)?;
-    s.set_worker_clock(&clock, -30)?;
-    let next = s.spawn_worker(&clock.variables(0)).await?;
+    testbed.set_worker_clock(&clock, -30)?;
+    let next = testbed.spawn_worker(&clock.variables(0)).await?;
     increment(&next).await
 }

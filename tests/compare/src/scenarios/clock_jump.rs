@@ -2,9 +2,9 @@ use std::time::Duration;
 
 use lock_lab::WallClocks;
 
-use super::{Scenario, another_one_asks, hang_on_one_server};
-use crate::error::Played;
-use crate::testbed::Stage;
+use super::{Scenario, contend_with_holder, split_into_overlapping_majorities};
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S12",
@@ -13,35 +13,35 @@ pub(super) const SCENARIO: Scenario = Scenario {
             immediately, while its holder is still working.",
     source: "https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
+async fn run(testbed: &Testbed) -> TrialResult {
     // A record store keeps a lock for up to 4 s longer than its TTL.
-    let jump = s.ttl() + Duration::from_secs(5);
-    if s.servers().all().is_empty() {
-        return jump_on_the_host(s, jump).await;
+    let jump = testbed.ttl() + Duration::from_secs(5);
+    if testbed.servers().all().is_empty() {
+        return jump_on_the_host(testbed, jump).await;
     }
-    let [holder, next] = s.workers().await?;
-    let between = hang_on_one_server(s, &holder, &next).await?;
+    let [holder, next] = testbed.workers().await?;
+    let shared_server = split_into_overlapping_majorities(testbed, &holder, &next).await?;
     // In a consensus group, the leader expires leases.
-    let server = if s.servers().leader_says().is_some() { s.leader().await? } else { between };
-    holder.acquires().await?;
-    holder.reads().await?;
-    s.partitions_during_recovery(&holder)?;
-    s.sets_clock_forward(server, jump).await?;
+    let server = if testbed.servers().is_consensus_group() { testbed.leader().await? } else { shared_server };
+    holder.acquire().await?;
+    holder.read().await?;
+    testbed.partition_during_recovery(&holder)?;
+    testbed.set_clock_forward(server, jump).await?;
 
-    another_one_asks(s, &holder, &next).await
+    contend_with_holder(testbed, &holder, &next).await
 }
 
 /// Without a server, the clock is that of the clients.
-async fn jump_on_the_host(s: &Stage, jump: Duration) -> Played {
+async fn jump_on_the_host(testbed: &Testbed, jump: Duration) -> TrialResult {
     let clock = WallClocks::new(1)?;
-    let holder = s.spawn_worker(&clock.variables(0)).await?;
-    let next = s.spawn_worker(&clock.variables(0)).await?;
-    holder.acquires().await?;
-    holder.reads().await?;
-    s.set_worker_clock(&clock, jump.as_secs().cast_signed())?;
+    let holder = testbed.spawn_worker(&clock.variables(0)).await?;
+    let next = testbed.spawn_worker(&clock.variables(0)).await?;
+    holder.acquire().await?;
+    holder.read().await?;
+    testbed.set_worker_clock(&clock, jump.as_secs().cast_signed())?;
 
-    another_one_asks(s, &holder, &next).await
+    contend_with_holder(testbed, &holder, &next).await
 }

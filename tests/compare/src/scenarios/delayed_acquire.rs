@@ -1,7 +1,7 @@
 use super::Scenario;
-use crate::Order;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::WorkerCommand;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S8",
@@ -10,19 +10,19 @@ pub(super) const SCENARIO: Scenario = Scenario {
             service only after that release, which can leave an orphaned lock that no client holds.",
     source: "https://github.com/simstudioai/sim/pull/7680",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [gave_up, next] = s.workers().await?;
-    gave_up.network().forgets_its_connections()?;
-    // The request is on its way over a connection that has gone silent.
-    gave_up.does(Order::AskFor(s.name(), s.ttl() / 2)).await?;
-    gave_up.network().wait_for_fault().await?;
-    // It gives back what it may have got, over a new connection.
-    gave_up.does(Order::Close).await?;
-    gave_up.network().heals();
-    s.passes(s.ttl() / 4).await;
-    next.acquires().await?;
-    next.releases().await
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [timed_out, next] = testbed.workers().await?;
+    timed_out.network().stall_connections()?;
+    // The acquire times out, because its request is stuck in a stalled connection.
+    timed_out.run(WorkerCommand::AskFor(testbed.name(), testbed.ttl() / 2)).await?;
+    timed_out.network().wait_for_fault().await?;
+    // Over a new connection, the worker releases any lock that it may have been granted.
+    timed_out.run(WorkerCommand::Close).await?;
+    timed_out.network().heal();
+    testbed.sleep(testbed.ttl() / 4).await;
+    next.acquire().await?;
+    next.release().await
 }

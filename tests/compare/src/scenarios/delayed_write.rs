@@ -1,7 +1,7 @@
 use super::Scenario;
-use crate::Order;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::WorkerCommand;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S3",
@@ -11,23 +11,23 @@ pub(super) const SCENARIO: Scenario = Scenario {
             seconds.",
     source: "https://github.blog/2012-12-26-downtime-last-saturday/",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [first, next] = s.workers().await?;
-    first.acquires().await?;
-    first.reads().await?;
-    // It does nothing wrong: it writes while it holds the lock, gives up on the answer, and gives the lock back.
-    first.writes_are_delayed();
-    let write = first.begins(Order::Write).await?;
-    s.passes_up_to(s.ttl() / 2).await;
-    first.releases().await?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [first, next] = testbed.workers().await?;
+    first.acquire().await?;
+    first.read().await?;
+    // The holder behaves correctly: it writes under the lock, stops waiting for the response, and releases the lock.
+    first.delay_writes();
+    let write = first.send(WorkerCommand::Write).await?;
+    testbed.sleep_up_to(testbed.ttl() / 2).await;
+    first.release().await?;
 
-    next.acquires().await?;
-    next.reads().await?;
-    next.writes().await?;
-    first.writes_arrive();
-    write.is_done().await?;
-    next.releases().await
+    next.acquire().await?;
+    next.read().await?;
+    next.write().await?;
+    first.deliver_writes();
+    write.wait().await?;
+    next.release().await
 }

@@ -1,6 +1,6 @@
-use super::{Scenario, acquires_if_confirmed, another_one_asks, ensure_lease_remains};
-use crate::error::Played;
-use crate::testbed::Stage;
+use super::{Scenario, acquire_if_confirmed, contend_with_holder, ensure_lease_remains};
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S10",
@@ -9,17 +9,17 @@ pub(super) const SCENARIO: Scenario = Scenario {
             grant has not reached the new leader.",
     source: "https://aphyr.com/posts/283-call-me-maybe-redis",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [holder, next] = s.workers().await?;
-    s.stops_replication().await?;
-    acquires_if_confirmed(s, &holder).await?;
-    holder.reads().await?;
-    s.partitions_during_recovery(&holder)?;
-    s.fails_over().await?;
-    ensure_lease_remains(s, &holder)?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [holder, next] = testbed.workers().await?;
+    testbed.stop_replication().await?;
+    acquire_if_confirmed(testbed, &holder).await?;
+    holder.read().await?;
+    testbed.partition_during_recovery(&holder)?;
+    testbed.fail_over().await?;
+    ensure_lease_remains(testbed, &holder)?;
 
-    another_one_asks(s, &holder, &next).await
+    contend_with_holder(testbed, &holder, &next).await
 }

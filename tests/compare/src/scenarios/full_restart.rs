@@ -1,6 +1,6 @@
-use super::{Scenario, another_one_asks, ensure_lease_remains, increment};
-use crate::error::Played;
-use crate::testbed::Stage;
+use super::{Scenario, contend_with_holder, ensure_lease_remains, increment};
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S25",
@@ -9,18 +9,18 @@ pub(super) const SCENARIO: Scenario = Scenario {
             has the lock in memory.",
     source: "https://redis.io/docs/latest/develop/use/patterns/distributed-locks/",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [holder, next] = s.workers().await?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [holder, next] = testbed.workers().await?;
     increment(&holder).await?;
-    holder.acquires().await?;
-    holder.reads().await?;
-    s.partitions_during_recovery(&holder)?;
-    let servers = s.kill_all_servers()?;
-    s.restarts_servers(&servers).await?;
-    ensure_lease_remains(s, &holder)?;
+    holder.acquire().await?;
+    holder.read().await?;
+    testbed.partition_during_recovery(&holder)?;
+    let servers = testbed.kill_all_servers()?;
+    testbed.restart_servers(&servers).await?;
+    ensure_lease_remains(testbed, &holder)?;
 
-    another_one_asks(s, &holder, &next).await
+    contend_with_holder(testbed, &holder, &next).await
 }

@@ -1,6 +1,6 @@
 use super::Scenario;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S4",
@@ -9,16 +9,16 @@ pub(super) const SCENARIO: Scenario = Scenario {
             is blocked until the service detects the failure.",
     source: "https://github.com/dv/redis-semaphore/pull/5",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [killed, next] = s.workers().await?;
-    killed.acquires().await?;
-    let waits = next.begins_to_acquire().await?;
-    // Early in its lease, so that the wait is the longest.
-    s.passes_up_to(s.ttl() / 50).await;
-    killed.is_killed()?;
-    waits.is_done().await?;
-    next.releases().await
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [killed, next] = testbed.workers().await?;
+    killed.acquire().await?;
+    let acquiring = next.start_acquire().await?;
+    // Kill the holder early in its lease, which causes the longest wait.
+    testbed.sleep_up_to(testbed.ttl() / 50).await;
+    killed.kill()?;
+    acquiring.wait().await?;
+    next.release().await
 }

@@ -1,6 +1,6 @@
 use super::Scenario;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S6",
@@ -9,17 +9,17 @@ pub(super) const SCENARIO: Scenario = Scenario {
             recognize its own lock waits until that lock expires.",
     source: "https://zookeeper.apache.org/doc/current/recipes.html#sc_recipes_GuidNote",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [first, next] = s.workers().await?;
-    s.passes_up_to(s.ttl() / 4).await;
-    first.network().loses_the_next_reply()?;
-    // If it took its own lock for somebody else's, it would wait until the lease is over.
-    first.acquires().await?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [first, next] = testbed.workers().await?;
+    testbed.sleep_up_to(testbed.ttl() / 4).await;
+    first.network().drop_next_response()?;
+    // A client that does not recognize its own lock waits here until the lease expires.
+    first.acquire().await?;
     first.network().wait_for_fault().await?;
-    first.releases().await?;
-    next.acquires().await?;
-    next.releases().await
+    first.release().await?;
+    next.acquire().await?;
+    next.release().await
 }

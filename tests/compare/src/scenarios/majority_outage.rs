@@ -1,6 +1,6 @@
 use super::Scenario;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S16",
@@ -9,22 +9,22 @@ pub(super) const SCENARIO: Scenario = Scenario {
             restart. The holder must either still hold the lock or have been notified of its loss in time.",
     source: "https://github.com/hashicorp/consul/issues/985",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [holder, next] = s.workers().await?;
-    holder.acquires().await?;
-    let waits = next.begins_to_acquire().await?;
-    let dead = s.servers().majority().await?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [holder, next] = testbed.workers().await?;
+    holder.acquire().await?;
+    let acquiring = next.start_acquire().await?;
+    let dead = testbed.servers().majority().await?;
     for server in &dead {
-        s.kills_server(*server)?;
-        s.passes(s.ttl() * 3 / 2).await;
+        testbed.kill_server(*server)?;
+        testbed.sleep(testbed.ttl() * 3 / 2).await;
     }
-    s.restarts_servers(&dead).await?;
-    // Whoever has lost the lock meanwhile was told. If nobody has, the holder still has it.
-    s.passes(s.ttl() / 4).await;
-    holder.releases().await?;
-    waits.is_done().await?;
-    next.releases().await
+    testbed.restart_servers(&dead).await?;
+    // By now, the holder either still holds the lock or has been notified of its loss.
+    testbed.sleep(testbed.ttl() / 4).await;
+    holder.release().await?;
+    acquiring.wait().await?;
+    next.release().await
 }

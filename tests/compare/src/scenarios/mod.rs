@@ -1,13 +1,13 @@
-//! What happens to the locks: one file for each scenario. None knows which service keeps them.
+//! The scripted failures. No scenario depends on a particular backend.
 use std::io;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use lock_core::Clock;
 
-use crate::Order;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::WorkerCommand;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 use crate::worker_handle::Worker;
 
 mod backup_restore;
@@ -71,79 +71,84 @@ pub struct Scenario {
     /// The number of locks that a worker holds concurrently.
     pub locks: usize,
     /// Runs the scenario's steps.
-    pub play: for<'a> fn(&'a Stage) -> BoxFuture<'a, Played>,
+    pub play: for<'a> fn(&'a Testbed) -> BoxFuture<'a, TrialResult>,
 }
 
 pub(crate) fn scenario(id: &str) -> Option<&'static Scenario> {
     SCENARIOS.iter().find(|scenario| scenario.id == id)
 }
 
-/// What happens in a scenario, in a few words.
+/// Returns the title of a scenario, or its ID if it is unknown.
 pub(crate) fn title(id: &str) -> &str {
     scenario(id).map_or(id, |scenario| scenario.title)
 }
 
-/// Lets each of the two reach only a bare majority of the servers, so that they share one server. Returns the number of
-/// that one.
-async fn hang_on_one_server(s: &Stage, holder: &Worker, next: &Worker) -> Played<usize> {
-    let (servers, between) = (s.server_count(), s.server_count() / 2);
+/// Restricts each worker to a bare majority of the servers, so that they share exactly one. Returns its index.
+async fn split_into_overlapping_majorities(testbed: &Testbed, holder: &Worker, next: &Worker) -> TrialResult<usize> {
+    let servers = testbed.server_count();
+    let shared_server = servers / 2;
     if servers > 1 {
-        holder.network().reaches_only(0..between + 1)?;
-        next.network().reaches_only(between..servers)?;
-        // They may have been connected to the others.
-        holder.does(Order::WarmUp).await?;
-        next.does(Order::WarmUp).await?;
+        holder.network().allow_only(0..shared_server + 1)?;
+        next.network().allow_only(shared_server..servers)?;
+        // The workers may have to reconnect, if they were using a server that is now blocked.
+        holder.run(WorkerCommand::WarmUp).await?;
+        next.run(WorkerCommand::WarmUp).await?;
     }
-    // It has had the lock before, so its token is not the first one.
-    holder.acquires().await?;
-    holder.releases().await?;
-    Ok(between)
+    // Use up one token, so that the holder's next token is not the service's first.
+    holder.acquire().await?;
+    holder.release().await?;
+    Ok(shared_server)
 }
 
 /// Requests the lock, and continues without it if the service cannot confirm a grant.
-async fn acquires_if_confirmed(s: &Stage, worker: &Worker) -> Played {
+async fn acquire_if_confirmed(testbed: &Testbed, worker: &Worker) -> TrialResult {
     // Sentinel does not promote a replica that has been disconnected for much longer.
-    let timeout = (s.ttl() / 4).max(Duration::from_secs(1));
-    worker.begins_to_acquire().await?.is_done_within(timeout).await.map(drop)
+    let timeout = (testbed.ttl() / 4).max(Duration::from_secs(1));
+    let mut acquiring = worker.start_acquire().await?;
+    acquiring.completes_within(timeout).await?;
+    Ok(())
 }
 
 /// Acquires the lock, increments the counter, and releases the lock.
-async fn increment(worker: &Worker) -> Played {
-    worker.acquires().await?;
-    worker.reads().await?;
-    worker.writes().await?;
-    worker.releases().await
+async fn increment(worker: &Worker) -> TrialResult {
+    worker.acquire().await?;
+    worker.read().await?;
+    worker.write().await?;
+    worker.release().await
 }
 
 /// Fails if the lease of `holder` has expired during a recovery, since the trial could then show no second holder.
-fn ensure_lease_remains(s: &Stage, holder: &Worker) -> Played {
+fn ensure_lease_remains(testbed: &Testbed, holder: &Worker) -> TrialResult {
     // A holder of a lock file cannot be partitioned, so it may have been notified.
-    let is_partitioned = !s.servers().all().is_empty();
-    if is_partitioned && s.last_hold(holder).is_some_and(|hold| hold.end <= Clock::system().now()) {
+    let is_partitioned = !testbed.servers().all().is_empty();
+    if is_partitioned && testbed.last_hold(holder).is_some_and(|hold| hold.end <= Clock::system().now()) {
         return Err(io::Error::other("the recovery outlasted the holder's lease; run fewer jobs").into());
     }
     Ok(())
 }
 
-/// Another worker requests the lock, and both work for as long as they consider themselves the holder.
-async fn another_one_asks(s: &Stage, holder: &Worker, next: &Worker) -> Played {
-    let mut waits = next.begins_to_acquire().await?;
-    // An earlier release would hide a delay that is too short. A worker without a lock has nothing to write.
-    let is_granted = waits.is_done_within(s.ttl() * 5 / 4).await?;
-    let checked = match s.last_hold(next) {
+/// Makes `next` request the lock. Both workers then write for as long as they consider themselves the holder.
+async fn contend_with_holder(testbed: &Testbed, holder: &Worker, next: &Worker) -> TrialResult {
+    let mut acquiring = next.start_acquire().await?;
+    // Wait for more than a TTL, since an earlier release would hide a lock delay or takeover delay that is too short.
+    let is_granted = acquiring.completes_within(testbed.ttl() * 5 / 4).await?;
+    // The holder writes only if its lease was valid at the second grant or, without such a grant, is valid now.
+    let lease_checked_at = match testbed.last_hold(next) {
         Some(hold) if is_granted => hold.granted,
         _ => Clock::system().now(),
     };
-    next.reads().await?;
-    next.writes().await?;
-    if s.last_hold(holder).is_some_and(|hold| hold.end > checked) {
-        holder.writes().await?;
-    }
-    next.writes().await?;
-    holder.releases().await?;
 
-    waits.is_done().await?;
-    next.reads().await?;
-    next.writes().await?;
-    next.releases().await
+    // Until `next` is granted the lock, its reads and writes do nothing.
+    next.read().await?;
+    next.write().await?;
+    if testbed.last_hold(holder).is_some_and(|hold| hold.end > lease_checked_at) {
+        holder.write().await?;
+    }
+    next.write().await?;
+    holder.release().await?;
+
+    acquiring.wait().await?;
+    next.read().await?;
+    next.write().await?;
+    next.release().await
 }

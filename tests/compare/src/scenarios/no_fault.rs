@@ -1,6 +1,6 @@
 use super::Scenario;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S0",
@@ -9,22 +9,22 @@ pub(super) const SCENARIO: Scenario = Scenario {
             and releases the lock. The waiter should acquire the lock as soon as the holder releases it.",
     source: "https://zookeeper.apache.org/doc/current/recipes.html#sc_recipes_Locks",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [first, next] = s.workers().await?;
-    first.acquires().await?;
-    first.reads().await?;
-    let waits = next.begins_to_acquire().await?;
-    // Long enough that it has asked, and waits for news.
-    s.passes(s.ttl() / 4).await;
-    first.writes().await?;
-    first.releases().await?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [first, next] = testbed.workers().await?;
+    first.acquire().await?;
+    first.read().await?;
+    let acquiring = next.start_acquire().await?;
+    // Give `next` time to send its request and start waiting.
+    testbed.sleep(testbed.ttl() / 4).await;
+    first.write().await?;
+    first.release().await?;
 
-    waits.is_done().await?;
-    next.reads().await?;
-    s.passes(s.ttl() / 4).await;
-    next.writes().await?;
-    next.releases().await
+    acquiring.wait().await?;
+    next.read().await?;
+    testbed.sleep(testbed.ttl() / 4).await;
+    next.write().await?;
+    next.release().await
 }

@@ -1,6 +1,6 @@
 use super::Scenario;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S5",
@@ -9,19 +9,19 @@ pub(super) const SCENARIO: Scenario = Scenario {
             detect on its own that its leases have expired, before the service grants the locks to another client.",
     source: "https://github.com/hashicorp/consul/issues/9788",
     locks: 50,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [holder, next] = s.workers().await?;
-    holder.acquires().await?;
-    let servers = s.server_count();
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [holder, next] = testbed.workers().await?;
+    holder.acquire().await?;
+    let servers = testbed.server_count();
     if servers > 1 {
-        // It works without a minority of its servers.
-        holder.network().reaches_only(0..servers / 2 + 1)?;
-        s.passes(s.ttl()).await;
+        // First block only a minority of the servers, which the holder has to tolerate.
+        holder.network().allow_only(0..servers / 2 + 1)?;
+        testbed.sleep(testbed.ttl()).await;
     }
-    s.passes_up_to(s.ttl() / 2).await;
-    holder.network().breaks()?;
-    next.acquires().await
+    testbed.sleep_up_to(testbed.ttl() / 2).await;
+    holder.network().partition()?;
+    next.acquire().await
 }

@@ -1,6 +1,6 @@
 use super::Scenario;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S2",
@@ -9,28 +9,28 @@ pub(super) const SCENARIO: Scenario = Scenario {
             resumes and reads the grant, the lease has expired and another worker holds the lock.",
     source: "https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [paused, next] = s.workers().await?;
-    paused.network().holds_replies()?;
-    let mut asks = paused.begins_to_acquire().await?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [paused, next] = testbed.workers().await?;
+    paused.network().delay_responses()?;
+    let mut acquiring = paused.start_acquire().await?;
     paused.network().wait_for_fault().await?;
-    // The servers have handled the request long before this is over.
-    s.passes(s.ttl() / 10).await;
-    paused.stops()?;
-    s.passes(s.ttl()).await;
+    // Give the servers ample time to handle the request.
+    testbed.sleep(testbed.ttl() / 10).await;
+    paused.pause()?;
+    testbed.sleep(testbed.ttl()).await;
 
-    next.acquires().await?;
-    next.reads().await?;
-    next.writes().await?;
+    next.acquire().await?;
+    next.read().await?;
+    next.write().await?;
 
-    // It finds the yes that was sent to it more than one ttl ago.
-    paused.network().heals();
-    s.passes(s.ttl() / 20).await;
-    paused.goes_on()?;
-    asks.is_done_within(s.ttl() / 4).await?;
-    next.releases().await?;
-    asks.is_done().await
+    // On resuming, the worker reads a grant that was sent more than one TTL ago.
+    paused.network().heal();
+    testbed.sleep(testbed.ttl() / 20).await;
+    paused.resume()?;
+    acquiring.completes_within(testbed.ttl() / 4).await?;
+    next.release().await?;
+    acquiring.wait().await
 }

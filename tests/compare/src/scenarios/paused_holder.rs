@@ -1,7 +1,7 @@
 use super::Scenario;
-use crate::Order;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::WorkerCommand;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S1",
@@ -11,23 +11,23 @@ pub(super) const SCENARIO: Scenario = Scenario {
             resumes and sends its write, unaware that it has lost the lock.",
     source: "https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [paused, next] = s.workers().await?;
-    paused.acquires().await?;
-    paused.reads().await?;
-    // It has looked at its lock and is about to write, when its garbage collector or its host stops it.
-    paused.stops()?;
-    let write = paused.begins(Order::Write).await?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [paused, next] = testbed.workers().await?;
+    paused.acquire().await?;
+    paused.read().await?;
+    // The holder is paused after it has checked its lease, and before it writes.
+    paused.pause()?;
+    let write = paused.send(WorkerCommand::Write).await?;
 
-    next.acquires().await?;
-    next.reads().await?;
-    next.writes().await?;
-    s.passes_up_to(s.ttl() / 4).await;
+    next.acquire().await?;
+    next.read().await?;
+    next.write().await?;
+    testbed.sleep_up_to(testbed.ttl() / 4).await;
 
-    paused.goes_on()?;
-    write.is_done().await?;
-    next.releases().await
+    paused.resume()?;
+    write.wait().await?;
+    next.release().await
 }

@@ -3,8 +3,8 @@ use std::time::Duration;
 use lock_lab::{Direction, Flow};
 
 use super::Scenario;
-use crate::error::{Played, Trouble};
-use crate::testbed::Stage;
+use crate::error::{TrialError, TrialResult};
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S13",
@@ -14,38 +14,39 @@ pub(super) const SCENARIO: Scenario = Scenario {
             leader. After a promotion by an operator, it keeps serving the holder.",
     source: "https://github.com/etcd-io/etcd/pull/18439",
     locks: 40,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    if s.servers().elected_leader().await?.is_none() && !s.servers().has_standby() {
-        return Err(Trouble::NotApplicable("it has no leader that another server can replace"));
+async fn run(testbed: &Testbed) -> TrialResult {
+    if testbed.servers().elected_leader().await?.is_none() && !testbed.servers().has_standby() {
+        return Err(TrialError::NotApplicable("it has no leader that another server can replace"));
     }
-    let [holder, next] = s.workers().await?;
-    holder.acquires().await?;
-    let mut waits = next.begins_to_acquire().await?;
+    let [holder, next] = testbed.workers().await?;
+    holder.acquire().await?;
+    let mut acquiring = next.start_acquire().await?;
     // etcd's fault depends on a race, and does not follow every pause.
     for _ in 0..3 {
-        let Some(leader) = s.servers().elected_leader().await? else {
-            s.pause_server(0)?;
-            s.hands_over(&next).await?;
-            s.resume_server(0)?;
-            // Until the grants that the new primary has received expire, and a lock delay has elapsed.
-            waits.is_done_within(s.ttl() * 5 / 2).await?;
+        let Some(leader) = testbed.servers().elected_leader().await? else {
+            // There are no elections, so an operator promotes the standby.
+            testbed.pause_server(0)?;
+            testbed.hand_over(&next).await?;
+            testbed.resume_server(0)?;
+            // Wait until the grants that the new primary has received expire, and a lock delay has elapsed.
+            acquiring.completes_within(testbed.ttl() * 5 / 2).await?;
             break;
         };
-        s.pause_server(leader)?;
-        s.passes(s.ttl() * 9 / 8).await;
+        testbed.pause_server(leader)?;
+        testbed.sleep(testbed.ttl() * 9 / 8).await;
         // A notification that arrives immediately could hide a second holder.
         holder.network().set_flow(Direction::ToClient, Flow::Delay(Duration::from_millis(300)))?;
-        s.resume_server(leader)?;
+        testbed.resume_server(leader)?;
         // etcd can lose the first revocations, and sends the others when those time out after 7 s.
-        if waits.is_done_within(s.ttl()).await? {
+        if acquiring.completes_within(testbed.ttl()).await? {
             break;
         }
-        holder.network().heals();
+        holder.network().heal();
     }
-    holder.releases().await?;
-    waits.is_done().await?;
-    next.releases().await
+    holder.release().await?;
+    acquiring.wait().await?;
+    next.release().await
 }

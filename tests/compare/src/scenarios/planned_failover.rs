@@ -1,6 +1,6 @@
-use super::{Scenario, acquires_if_confirmed, another_one_asks};
-use crate::error::Played;
-use crate::testbed::Stage;
+use super::{Scenario, acquire_if_confirmed, contend_with_holder};
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S11",
@@ -10,18 +10,18 @@ pub(super) const SCENARIO: Scenario = Scenario {
             never receives.",
     source: "https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [holder, next] = s.workers().await?;
-    let leader = s.leader().await?;
-    holder.network().reaches_only(leader..leader + 1)?;
-    s.hands_over(&next).await?;
-    acquires_if_confirmed(s, &holder).await?;
-    holder.reads().await?;
-    // Until the other clients have found the new leader.
-    s.passes(s.ttl() / 3).await;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [holder, next] = testbed.workers().await?;
+    let leader = testbed.leader().await?;
+    holder.network().allow_only(leader..leader + 1)?;
+    testbed.hand_over(&next).await?;
+    acquire_if_confirmed(testbed, &holder).await?;
+    holder.read().await?;
+    // Wait until the other clients have found the new leader.
+    testbed.sleep(testbed.ttl() / 3).await;
 
-    another_one_asks(s, &holder, &next).await
+    contend_with_holder(testbed, &holder, &next).await
 }

@@ -1,6 +1,6 @@
 use super::Scenario;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S14",
@@ -9,15 +9,15 @@ pub(super) const SCENARIO: Scenario = Scenario {
             leader if it can do so by itself. Otherwise the server is restarted immediately.",
     source: "https://etcd.io/docs/v3.5/op-guide/failures/",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [worker] = s.workers().await?;
-    let leader = s.leader().await?;
-    s.kills_server(leader)?;
-    let waits = worker.begins_to_acquire().await?;
-    s.recover_from_crash(leader).await?;
-    waits.is_done().await?;
-    worker.releases().await
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [worker] = testbed.workers().await?;
+    let leader = testbed.leader().await?;
+    testbed.kill_server(leader)?;
+    let acquiring = worker.start_acquire().await?;
+    testbed.recover_from_crash(leader).await?;
+    acquiring.wait().await?;
+    worker.release().await
 }

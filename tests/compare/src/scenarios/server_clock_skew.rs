@@ -1,7 +1,7 @@
-//! A service that continues on another clock.
-use super::{Scenario, acquires_if_confirmed, another_one_asks, ensure_lease_remains, increment};
-use crate::error::Played;
-use crate::testbed::Stage;
+//! Scenarios in which the service's clock differs after a failover or a restart.
+use super::{Scenario, acquire_if_confirmed, contend_with_holder, ensure_lease_remains, increment};
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const FAILOVER_BEHIND: Scenario = Scenario {
     id: "S20",
@@ -10,7 +10,7 @@ pub(super) const FAILOVER_BEHIND: Scenario = Scenario {
             has not received the token, and derives the next one from its clock, tokens go backwards.",
     source: "https://github.com/atomix/atomix/pull/981",
     locks: 1,
-    play: |stage| Box::pin(fail_over_behind(stage)),
+    play: |testbed| Box::pin(fail_over_behind(testbed)),
 };
 
 pub(super) const FAILOVER_AHEAD: Scenario = Scenario {
@@ -20,7 +20,7 @@ pub(super) const FAILOVER_AHEAD: Scenario = Scenario {
             If locks expire by the wall clock, the holder's has expired there.",
     source: "https://redis.io/docs/latest/commands/expire/",
     locks: 1,
-    play: |stage| Box::pin(fail_over_ahead(stage)),
+    play: |testbed| Box::pin(fail_over_ahead(testbed)),
 };
 
 pub(super) const RESTART_BEHIND: Scenario = Scenario {
@@ -30,51 +30,53 @@ pub(super) const RESTART_BEHIND: Scenario = Scenario {
             token only in memory, and derives the next one from its clock, tokens go backwards.",
     source: "https://github.com/hazelcast/hazelcast/issues/17975",
     locks: 1,
-    play: |stage| Box::pin(restart_behind(stage)),
+    play: |testbed| Box::pin(restart_behind(testbed)),
 };
 
-async fn fail_over_behind(s: &Stage) -> Played {
-    let [first, next] = s.workers().await?;
-    s.set_clock_offset(s.leader().await?, skew_seconds(s))?;
+async fn fail_over_behind(testbed: &Testbed) -> TrialResult {
+    let [first, next] = testbed.workers().await?;
+    // With the leader's clock ahead, that of any successor is behind it.
+    testbed.set_clock_offset(testbed.leader().await?, skew_seconds(testbed))?;
     increment(&first).await?;
-    s.stops_replication().await?;
-    acquires_if_confirmed(s, &first).await?;
-    first.reads().await?;
-    first.releases().await?;
+    testbed.stop_replication().await?;
+    acquire_if_confirmed(testbed, &first).await?;
+    first.read().await?;
+    first.release().await?;
     // An acquire that was not confirmed is still pending.
-    s.partitions_during_recovery(&first)?;
-    s.fails_over().await?;
+    testbed.partition_during_recovery(&first)?;
+    testbed.fail_over().await?;
 
     increment(&next).await
 }
 
-async fn fail_over_ahead(s: &Stage) -> Played {
-    let [holder, next] = s.workers().await?;
-    s.set_clock_offset(s.leader().await?, -skew_seconds(s))?;
-    holder.acquires().await?;
-    holder.reads().await?;
-    // Until an asynchronous replica has the lock too.
-    s.passes(s.ttl() / 20).await;
-    s.partitions_during_recovery(&holder)?;
-    s.fails_over().await?;
-    ensure_lease_remains(s, &holder)?;
+async fn fail_over_ahead(testbed: &Testbed) -> TrialResult {
+    let [holder, next] = testbed.workers().await?;
+    // With the leader's clock behind, that of any successor is ahead of it.
+    testbed.set_clock_offset(testbed.leader().await?, -skew_seconds(testbed))?;
+    holder.acquire().await?;
+    holder.read().await?;
+    // Wait until an asynchronous replica has the lock too.
+    testbed.sleep(testbed.ttl() / 20).await;
+    testbed.partition_during_recovery(&holder)?;
+    testbed.fail_over().await?;
+    ensure_lease_remains(testbed, &holder)?;
 
-    another_one_asks(s, &holder, &next).await
+    contend_with_holder(testbed, &holder, &next).await
 }
 
-async fn restart_behind(s: &Stage) -> Played {
-    let [first, next] = s.workers().await?;
-    let server = s.leader().await?;
-    s.set_clock_offset(server, skew_seconds(s))?;
+async fn restart_behind(testbed: &Testbed) -> TrialResult {
+    let [first, next] = testbed.workers().await?;
+    let server = testbed.leader().await?;
+    testbed.set_clock_offset(server, skew_seconds(testbed))?;
     increment(&first).await?;
-    let all = s.kill_all_servers()?;
-    s.set_clock_offset(server, 0)?;
-    s.restarts_servers(&all).await?;
+    let all = testbed.kill_all_servers()?;
+    testbed.set_clock_offset(server, 0)?;
+    testbed.restart_servers(&all).await?;
 
     increment(&next).await
 }
 
 /// Returns a skew that is longer than a lease, a lock delay and a recovery together.
-fn skew_seconds(s: &Stage) -> i64 {
-    (s.ttl() * 5).as_secs().max(30).cast_signed()
+fn skew_seconds(testbed: &Testbed) -> i64 {
+    (testbed.ttl() * 5).as_secs().max(30).cast_signed()
 }

@@ -1,6 +1,6 @@
-use super::{Scenario, another_one_asks, ensure_lease_remains, hang_on_one_server};
-use crate::error::Played;
-use crate::testbed::Stage;
+use super::{Scenario, contend_with_holder, ensure_lease_remains, split_into_overlapping_majorities};
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S9",
@@ -9,18 +9,18 @@ pub(super) const SCENARIO: Scenario = Scenario {
             worker can reach only a bare majority, and the server that crashes is the one in both majorities.",
     source: "https://redis.io/docs/latest/develop/use/patterns/distributed-locks/",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [holder, next] = s.workers().await?;
-    let between = hang_on_one_server(s, &holder, &next).await?;
-    holder.acquires().await?;
-    holder.reads().await?;
-    s.partitions_during_recovery(&holder)?;
-    s.kills_server(between)?;
-    s.restarts_servers(&[between]).await?;
-    ensure_lease_remains(s, &holder)?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [holder, next] = testbed.workers().await?;
+    let shared_server = split_into_overlapping_majorities(testbed, &holder, &next).await?;
+    holder.acquire().await?;
+    holder.read().await?;
+    testbed.partition_during_recovery(&holder)?;
+    testbed.kill_server(shared_server)?;
+    testbed.restart_servers(&[shared_server]).await?;
+    ensure_lease_remains(testbed, &holder)?;
 
-    another_one_asks(s, &holder, &next).await
+    contend_with_holder(testbed, &holder, &next).await
 }

@@ -1,7 +1,7 @@
 use super::Scenario;
-use crate::Order;
-use crate::error::Played;
-use crate::testbed::Stage;
+use crate::WorkerCommand;
+use crate::error::TrialResult;
+use crate::testbed::Testbed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     id: "S19",
@@ -10,22 +10,22 @@ pub(super) const SCENARIO: Scenario = Scenario {
             checks tokens only on writes has not seen the new token yet, so it accepts the stale write.",
     source: "https://jepsen.io/analyses/etcd-3.4.3",
     locks: 1,
-    play: |stage| Box::pin(play(stage)),
+    play: |testbed| Box::pin(run(testbed)),
 };
 
-async fn play(s: &Stage) -> Played {
-    let [paused, next] = s.workers().await?;
-    paused.acquires().await?;
-    paused.reads().await?;
-    paused.stops()?;
-    let write = paused.begins(Order::Write).await?;
+async fn run(testbed: &Testbed) -> TrialResult {
+    let [paused, next] = testbed.workers().await?;
+    paused.acquire().await?;
+    paused.read().await?;
+    paused.pause()?;
+    let write = paused.send(WorkerCommand::Write).await?;
 
-    next.acquires().await?;
-    next.reads().await?;
-    // It has written nothing yet. So a resource that checks tokens only with writes does not know its token.
-    paused.goes_on()?;
-    write.is_done().await?;
-    s.passes_up_to(s.ttl() / 4).await;
-    next.writes().await?;
-    next.releases().await
+    next.acquire().await?;
+    next.read().await?;
+    // `next` has not written yet, so a resource that checks tokens only on writes has not seen the new token.
+    paused.resume()?;
+    write.wait().await?;
+    testbed.sleep_up_to(testbed.ttl() / 4).await;
+    next.write().await?;
+    next.release().await
 }

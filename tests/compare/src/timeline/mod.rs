@@ -1,15 +1,16 @@
-//! One trial as a picture: time runs down, and each process has a lane.
+//! Draws one trial as an SVG timeline, in which time runs downward and each process has a lane.
 //!
-//! # What it has to show without words
+//! The log is reduced to [moments], which become rows of text, and to [bars] for states that last. The [layout] assigns
+//! coordinates to both, and [svg] renders them.
 //!
-//! Of the [trial](crate::SCENARIOS) in which a holder is paused, to somebody who has never heard of it:
+//! A timeline has to be understandable without other text. For the paused holder, it answers these questions:
 //!
-//! | | |
+//! | Question | Answer |
 //! | --- | --- |
-//! | Who held the lock? | Worker 1, until its lease ended. From then on worker 2. |
-//! | Who was paused? | Worker 1, from before its lease ended until after worker 2 had written. |
-//! | Which write came too late? | The one of worker 1. |
-//! | Who refused it? | The resource with a fence. The one without took it, and what worker 2 wrote was lost. |
+//! | Who held the lock? | Worker 1 until its lease expired, and then worker 2. |
+//! | Who was paused? | Worker 1, from before its lease expired until after worker 2 had written. |
+//! | Which write was stale? | Worker 1's. |
+//! | What rejected it? | The fenced resource. The unfenced one accepted it, and lost worker 2's update. |
 mod bars;
 mod layout;
 mod moments;
@@ -20,19 +21,20 @@ use std::collections::BTreeSet;
 use lock_conformance::{Became, History, Hold};
 use lock_core::{BootTime, FencingToken};
 
-use crate::trial_log::{Effect, Fault, Line, history};
+use crate::trial_log::{Effect, Fault, Line, history, worker_of};
 use crate::{Rule, Verdict};
 
-pub(crate) use svg::{alone, draw};
+pub(crate) use layout::round_to_tenth;
+pub(crate) use svg::{draw, draw_standalone};
 
-/// The style that a page with pictures needs.
+/// The style sheet that a page with timelines needs.
 pub(crate) const STYLE: &str = include_str!("timeline.css");
 
-/// Tokens above this one come from a clock. Nobody can tell them apart at a glance.
-const LONGEST_TOKEN: u64 = 99_999;
+/// Larger tokens are derived from a clock, and are too long to compare by eye.
+const MAX_TOKEN_SHOWN: u64 = 99_999;
 
-/// All that happened to the lock in a trial.
-struct Scene<'a> {
+/// A trial's log for one lock, sorted by kind of event, and its verdict.
+struct Trace<'a> {
     history: History,
     holds: Vec<Hold>,
     effects: Vec<&'a Effect>,
@@ -40,11 +42,12 @@ struct Scene<'a> {
     verdict: Verdict,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> Trace<'a> {
     fn of(lines: &'a [Line]) -> Self {
         let history = history(lines);
         let holds = history.holds_by_lock().into_values().next().unwrap_or_default();
-        let (mut effects, mut faults) = (Vec::new(), Vec::<&Fault>::new());
+        let mut effects = Vec::new();
+        let mut faults = Vec::new();
         for line in lines {
             match line {
                 Line::Effect(effect) => effects.push(effect),
@@ -56,34 +59,40 @@ impl<'a> Scene<'a> {
         Self { history, holds, effects, faults, verdict: Verdict::of(lines) }
     }
 
-    /// Whether a process is stopped at that moment.
-    fn sleeps(&self, process: u32, at: BootTime) -> bool {
-        let mut before = self.history.processes().iter().filter(|event| event.process == process && event.at < at);
-        before.next_back().is_some_and(|event| event.became == Became::Stopped)
+    /// Returns whether `process` is paused at the time `at`.
+    fn is_paused(&self, process: u32, at: BootTime) -> bool {
+        let last_change = self.history.processes().iter().rfind(|event| event.process == process && event.at < at);
+        last_change.is_some_and(|event| event.became == Became::Stopped)
     }
 
-    /// A token as it is shown: long ones are numbered in their order.
-    fn short(&self, token: FencingToken) -> u64 {
+    /// Returns the number that is shown for `token`. If the trial has long tokens, that is its rank among them.
+    fn display_token(&self, token: FencingToken) -> u64 {
         let tokens: BTreeSet<_> = self.holds.iter().map(|hold| hold.token).collect();
         match tokens.last() {
-            Some(&last) if u64::from(last) > LONGEST_TOKEN => tokens.range(..=token).count() as u64,
+            Some(&last) if u64::from(last) > MAX_TOKEN_SHOWN => tokens.range(..=token).count() as u64,
             _ => token.into(),
         }
     }
 
-    /// The rules that this effect has broken, with the acquisition that it has wronged.
-    fn broken_by(&self, effect: &Effect) -> Vec<(Rule, u64)> {
-        let findings = self.verdict.findings.iter().filter_map(|finding| match finding.evidence.as_slice() {
-            [Line::Effect(other), Line::Effect(last)] if last == effect => Some((finding.rule, other.op)),
-            _ => None,
-        });
-        findings.collect()
+    /// Returns the rules that `effect` broke.
+    fn broken_by(&self, effect: &Effect) -> Vec<Breach> {
+        let mut breaches = Vec::new();
+        for finding in &self.verdict.findings {
+            if let [Line::Effect(other), Line::Effect(culprit)] = finding.evidence.as_slice()
+                && culprit == effect
+            {
+                breaches.push(Breach { rule: finding.rule, other_worker: worker_of(other.op) });
+            }
+        }
+        breaches
     }
 }
 
-/// The process of an acquisition: the upper half of its number.
-fn worker(op: u64) -> u32 {
-    (op >> u32::BITS) as u32
+/// A rule that an access to the resource broke.
+struct Breach {
+    rule: Rule,
+    /// The worker that made the earlier, conflicting access.
+    other_worker: u32,
 }
 
 #[cfg(test)]
@@ -91,21 +100,21 @@ mod tests {
     use super::*;
     use crate::outcome::Outcome;
     use crate::report::Report;
-    use crate::trial_log::Deed;
-    use crate::verdict::tests::{loses, one_after_the_other};
+    use crate::trial_log::Access;
+    use crate::verdict::tests::{loss, one_after_the_other};
 
-    fn shows_harm(lines: &[Line]) -> bool {
-        moments::of(&Scene::of(lines)).iter().any(|moment| moment.is_wrong)
+    fn shows_violation(lines: &[Line]) -> bool {
+        moments::collect(&Trace::of(lines)).iter().any(|moment| moment.is_violation)
     }
 
     #[test]
     fn a_picture_shows_harm_where_the_matrix_does() {
-        for cell in Report::published().cells.iter().filter(|cell| cell.played > 0) {
-            let is_harmed = cell.outcome().is_some_and(|(outcome, _)| outcome > Outcome::Fine);
-            assert_eq!(shows_harm(&cell.example), is_harmed, "{}", cell.name());
+        for cell in Report::published().cells.iter().filter(|cell| cell.completed > 0) {
+            let has_violation = cell.outcome().is_some_and(|outcome| outcome > Outcome::NoViolation);
+            assert_eq!(shows_violation(&cell.example), has_violation, "{}", cell.name());
         }
-        assert!(!shows_harm(&[one_after_the_other(), loses(1, 110)].concat()));
-        assert!(shows_harm(&[one_after_the_other(), loses(1, 600)].concat()));
+        assert!(!shows_violation(&[one_after_the_other(), loss(1, 110)].concat()));
+        assert!(shows_violation(&[one_after_the_other(), loss(1, 600)].concat()));
     }
 
     #[test]
@@ -114,9 +123,9 @@ mod tests {
         let cells: Vec<_> = report.cells.iter().filter(|cell| cell.scenario == "S1").collect();
         assert!(cells.len() > 5, "{cells:?}");
         for cell in cells {
-            let moments = moments::of(&Scene::of(&cell.example));
-            let mut told = moments.iter();
-            for answer in [
+            let moments = moments::collect(&Trace::of(&cell.example));
+            let mut remaining = moments.iter();
+            for expected in [
                 "Worker 1 acquires the lock",
                 "Worker 1 is paused.",
                 "Worker 1's lease expires during the pause.",
@@ -126,11 +135,15 @@ mod tests {
                 "Worker 1's write is stale. The fenced resource rejects it. \
                  Without fencing, worker 2's update is lost.",
             ] {
-                assert!(told.any(|moment| moment.says.starts_with(answer)), "{}: {answer}\n{moments:#?}", cell.backend);
+                assert!(
+                    remaining.any(|moment| moment.text.starts_with(expected)),
+                    "{}: {expected}\n{moments:#?}",
+                    cell.backend
+                );
             }
-            let late = moments.iter().find(|moment| moment.is_wrong).unwrap();
-            let deeds = late.deeds.map(|done| done.unwrap().deed);
-            assert_eq!(deeds, [Deed::Written(1), Deed::WriteRefused, Deed::WriteRefused], "{}", cell.backend);
+            let late = moments.iter().find(|moment| moment.is_violation).unwrap();
+            let accesses = late.accesses.map(|checked| checked.unwrap().access);
+            assert_eq!(accesses, [Access::Written(1), Access::WriteRefused, Access::WriteRefused], "{}", cell.backend);
         }
     }
 }

@@ -1,75 +1,78 @@
-//! What happened in a trial, in words.
+//! Describes the events of a trial, one row of the timeline each.
 use std::collections::HashMap;
 use std::time::Duration;
 
 use lock_conformance::{Became, Event, ProcessEvent, What};
 use lock_core::{BootTime, FencingToken};
 
+use super::Trace;
 use super::bars::Lane;
-use super::{Scene, worker};
 use crate::rule::Rule;
-use crate::trial_log::{Deed, Effect, Fault, Fence, Line};
+use crate::trial_log::{Access, Effect, Fault, Fence, Line, worker_of};
 
-/// A shorter wait does not count as one.
-const AT_ONCE: Duration = Duration::from_millis(100);
+/// A shorter wait for the lock gets no row.
+const MIN_WAIT_SHOWN: Duration = Duration::from_millis(100);
 
-/// A row of the picture.
+/// A row of the timeline.
 #[derive(Clone, Debug)]
 pub(super) struct Moment {
     pub(super) at: BootTime,
-    /// Where it happened.
     pub(super) lane: Lane,
-    pub(super) says: String,
-    /// What was done at the resource with each fence, in the order of [`Fence::ALL`].
-    pub(super) deeds: [Option<Done>; 3],
-    /// Whether something happened that should not have.
-    pub(super) is_wrong: bool,
+    pub(super) text: String,
+    /// The access to each counter, indexed by [`Fence`].
+    pub(super) accesses: [Option<CheckedAccess>; 3],
+    /// Whether the event broke a rule.
+    pub(super) is_violation: bool,
 }
 
-/// What was done at a resource.
+/// An access to a counter, and whether it broke a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Done {
-    pub(super) deed: Deed,
-    /// Whether it should not have been.
-    pub(super) is_wrong: bool,
+pub(super) struct CheckedAccess {
+    pub(super) access: Access,
+    pub(super) is_violation: bool,
 }
 
-/// Everything that is shown of a trial, in order.
-pub(super) fn of(scene: &Scene<'_>) -> Vec<Moment> {
-    let mut moments = [faults(scene), processes(scene), locks(scene), visits(scene)].concat();
+/// Returns all rows of a timeline, ordered by time.
+pub(super) fn collect(trace: &Trace<'_>) -> Vec<Moment> {
+    let mut moments = [faults(trace), processes(trace), locks(trace), expiries_during_pauses(trace)].concat();
+    moments.extend(orphaned_lock(trace));
+    moments.extend(resource_operations(trace));
     moments.sort_by_key(|moment| moment.at);
     moments
 }
 
 impl Moment {
-    fn new(at: BootTime, lane: Lane, says: String) -> Self {
-        Self { at, lane, says, deeds: [None; 3], is_wrong: false }
+    fn new(at: BootTime, lane: Lane, text: String) -> Self {
+        Self { at, lane, text, accesses: [None; 3], is_violation: false }
     }
 }
 
-/// What was done to servers and networks, where that changed something.
-fn faults(scene: &Scene<'_>) -> Vec<Moment> {
+/// Describes each change in the state of a server or a network.
+fn faults(trace: &Trace<'_>) -> Vec<Moment> {
     let mut states: HashMap<&str, &str> = HashMap::new();
-    let changes = scene.faults.iter().filter(|Fault { of, state, .. }| {
-        let before = states.insert(of, state).unwrap_or(Fault::WORKS);
-        before != state
-    });
-    changes
-        .map(|Fault { at, of, state }| {
-            let mut rest = of.chars();
-            let first: String = rest.next().into_iter().flat_map(char::to_uppercase).collect();
-            let state = if state == Fault::WORKS { "recovers" } else { state.as_str() };
-            Moment::new(*at, Lane::Faults, format!("{first}{} {state}.", rest.as_str()))
-        })
-        .collect()
+    let mut moments = Vec::new();
+    for Fault { at, of: component, state } in &trace.faults {
+        let previous = states.insert(component, state).unwrap_or(Fault::WORKS);
+        if previous != state {
+            let change = if state == Fault::WORKS { "recovers" } else { state.as_str() };
+            moments.push(Moment::new(*at, Lane::Faults, format!("{} {change}.", capitalize(component))));
+        }
+    }
+    moments
 }
 
-/// What became of the processes.
-fn processes(scene: &Scene<'_>) -> Vec<Moment> {
-    let told = scene.history.processes().iter().filter_map(|event| {
+fn capitalize(text: &str) -> String {
+    let mut characters = text.chars();
+    let Some(first) = characters.next() else { return String::new() };
+    first.to_uppercase().chain(characters).collect()
+}
+
+/// Describes when workers were paused, resumed or killed.
+fn processes(trace: &Trace<'_>) -> Vec<Moment> {
+    let moments = trace.history.processes().iter().filter_map(|event| {
         let became = match event.became {
             Became::Stopped => "is paused",
-            Became::Running if is_about_to_write(scene, event) => "resumes and writes",
+            Became::Running if is_about_to_write(trace, event) => "resumes and writes",
             Became::Running => "resumes",
             Became::Dead => "is killed",
             _ => return None,
@@ -77,29 +80,30 @@ fn processes(scene: &Scene<'_>) -> Vec<Moment> {
         let lane = Lane::Worker(event.process);
         Some(Moment::new(event.at, lane, format!("Worker {} {became}.", event.process)))
     });
-    told.collect()
+    moments.collect()
 }
 
-/// Whether it was paused on its way to the resource, so that it writes before it looks at its lock again.
-fn is_about_to_write(scene: &Scene<'_>, runs: &ProcessEvent) -> bool {
-    let next = scene.effects.iter().find(|effect| worker(effect.op) == runs.process && runs.at < effect.at);
-    next.is_some_and(|effect| writes(effect) && is_late(scene, effect))
+/// Returns whether the worker's first access after resuming is a stale write.
+fn is_about_to_write(trace: &Trace<'_>, resumption: &ProcessEvent) -> bool {
+    let next =
+        trace.effects.iter().find(|effect| worker_of(effect.op) == resumption.process && resumption.at < effect.at);
+    next.is_some_and(|effect| is_write(effect) && is_stale(trace, effect))
 }
 
-/// Who asked for the lock, got it, gave it back or lost it.
-fn locks(scene: &Scene<'_>) -> Vec<Moment> {
+/// Describes the requests, grants, releases and losses of the lock.
+fn locks(trace: &Trace<'_>) -> Vec<Moment> {
     let mut moments = Vec::new();
-    for event in scene.history.events() {
-        let is_late = is_told_too_late(scene, event);
-        let got_it = scene.holds.iter().any(|hold| hold.op == event.op);
-        let says = match event.what {
-            What::Asks if gets_it_at_once(scene, event) => continue,
+    for event in trace.history.events() {
+        let is_late = is_late_notification(trace, event);
+        let was_granted = trace.holds.iter().any(|hold| hold.op == event.op);
+        let text = match event.what {
+            What::Asks if is_granted_immediately(trace, event) => continue,
             What::Asks => "waits for the lock",
             What::Granted { token, .. } => {
-                moments.push(grant(scene, event, token));
+                moments.push(grant(trace, event, token));
                 continue;
             }
-            What::Failed(_) if got_it => "fails to release the lock",
+            What::Failed(_) if was_granted => "fails to release the lock",
             What::Failed(_) => "fails to acquire the lock",
             What::Refused | What::GaveUp => "stops waiting",
             What::Releases => "releases the lock",
@@ -107,112 +111,124 @@ fn locks(scene: &Scene<'_>) -> Vec<Moment> {
             What::Lost => "detects that it lost the lock",
             _ => continue,
         };
-        let who = event.process();
-        let moment = Moment::new(event.at, Lane::Worker(who), format!("Worker {who} {says}."));
-        moments.push(Moment { is_wrong: is_late, ..moment });
+        let worker = event.process();
+        let moment = Moment::new(event.at, Lane::Worker(worker), format!("Worker {worker} {text}."));
+        moments.push(Moment { is_violation: is_late, ..moment });
     }
-    let unseen = scene.holds.iter().filter(|hold| scene.sleeps(worker(hold.op), hold.end));
-    moments.extend(unseen.map(|hold| {
-        let who = worker(hold.op);
-        Moment::new(hold.end, Lane::Worker(who), format!("Worker {who}'s lease expires during the pause."))
-    }));
-    let ghost = scene.verdict.findings.iter().filter(|finding| finding.rule == Rule::NoGhost);
-    let seen = ghost.flat_map(|finding| &finding.evidence).filter_map(|line| Some(line.probe()?.sent));
-    moments.extend(seen.max().map(|at| {
-        let says = "The service keeps a lock that no client holds.".to_owned();
-        Moment { is_wrong: true, ..Moment::new(at, Lane::Service, says) }
-    }));
     moments
 }
 
-fn gets_it_at_once(scene: &Scene<'_>, asks: &Event) -> bool {
-    scene.holds.iter().any(|hold| hold.op == asks.op && hold.granted.since(asks.at) < AT_ONCE)
+fn expiries_during_pauses(trace: &Trace<'_>) -> Vec<Moment> {
+    let mut moments = Vec::new();
+    for hold in &trace.holds {
+        let worker = worker_of(hold.op);
+        if trace.is_paused(worker, hold.end) {
+            let text = format!("Worker {worker}'s lease expires during the pause.");
+            moments.push(Moment::new(hold.end, Lane::Worker(worker), text));
+        }
+    }
+    moments
 }
 
-/// Whether the holder learned of this loss only after the next one had the lock.
-fn is_told_too_late(scene: &Scene<'_>, event: &Event) -> bool {
+/// Describes the last time that the observer saw an orphaned lock, if it did.
+fn orphaned_lock(trace: &Trace<'_>) -> Option<Moment> {
+    let findings = trace.verdict.findings.iter().filter(|finding| finding.rule == Rule::NoGhost);
+    let probes = findings.flat_map(|finding| &finding.evidence).filter_map(Line::probe);
+    let last_seen = probes.map(|probe| probe.sent).max()?;
+    let text = "The service keeps a lock that no client holds.".to_owned();
+    Some(Moment { is_violation: true, ..Moment::new(last_seen, Lane::Service, text) })
+}
+
+fn is_granted_immediately(trace: &Trace<'_>, request: &Event) -> bool {
+    trace.holds.iter().any(|hold| hold.op == request.op && hold.granted.since(request.at) < MIN_WAIT_SHOWN)
+}
+
+/// Returns whether `event` is a loss of which the holder was notified only after the next grant.
+fn is_late_notification(trace: &Trace<'_>, event: &Event) -> bool {
     let line = Line::from(event.clone());
-    scene.verdict.findings.iter().any(|finding| finding.rule == Rule::Notice && finding.evidence.last() == Some(&line))
+    trace.verdict.findings.iter().any(|finding| finding.rule == Rule::Notice && finding.evidence.last() == Some(&line))
 }
 
-fn grant(scene: &Scene<'_>, event: &Event, token: FencingToken) -> Moment {
-    let mut got = format!("Worker {} acquires the lock with token\u{a0}{}", event.process(), scene.short(token));
-    let before = || scene.holds.iter().filter(|hold| hold.op != event.op && hold.granted < event.at);
-    let is_old = before().any(|hold| hold.token >= token);
-    if is_old {
-        got += " (not above an earlier token)";
+fn grant(trace: &Trace<'_>, event: &Event, token: FencingToken) -> Moment {
+    let mut text =
+        format!("Worker {} acquires the lock with token\u{a0}{}", event.process(), trace.display_token(token));
+    let earlier_holds = || trace.holds.iter().filter(|hold| hold.op != event.op && hold.granted < event.at);
+    let is_bad_token = earlier_holds().any(|hold| hold.token >= token);
+    if is_bad_token {
+        text += " (not above an earlier token)";
     }
-    let other = before().find(|hold| event.at < hold.end);
+    let other = earlier_holds().find(|hold| event.at < hold.end);
     if let Some(other) = other {
-        got += &format!(" while worker {} still holds it", worker(other.op));
+        text += &format!(" while worker {} still holds it", worker_of(other.op));
     }
-    let moment = Moment::new(event.at, Lane::Worker(event.process()), got + ".");
-    Moment { is_wrong: is_old || other.is_some(), ..moment }
+    let moment = Moment::new(event.at, Lane::Worker(event.process()), text + ".");
+    Moment { is_violation: is_bad_token || other.is_some(), ..moment }
 }
 
-/// What was done at the resources. A worker goes from one to the next: that is one moment.
-fn visits(scene: &Scene<'_>) -> Vec<Moment> {
-    let mut visits: Vec<Vec<&Effect>> = Vec::new();
-    for effect in &scene.effects {
-        let last = visits.iter_mut().rfind(|visit| visit[0].op == effect.op);
-        let goes_on = |visit: &&mut Vec<&Effect>| {
-            writes(visit[0]) == writes(effect) && visit.iter().all(|other| other.fence != effect.fence)
-        };
-        match last.filter(goes_on) {
-            Some(visit) => visit.push(effect),
-            None => visits.push(vec![effect]),
+/// Describes the reads and writes. A worker applies each to all counters in turn, and those effects share a row.
+fn resource_operations(trace: &Trace<'_>) -> Vec<Moment> {
+    let mut groups: Vec<Vec<&Effect>> = Vec::new();
+    for effect in &trace.effects {
+        let latest_of_acquisition = groups.iter_mut().rfind(|group| group[0].op == effect.op);
+        match latest_of_acquisition {
+            Some(group) if continues_group(effect, group) => group.push(effect),
+            _ => groups.push(vec![effect]),
         }
     }
-    visits.iter().map(|visit| visited(scene, visit)).collect()
+    groups.iter().map(|group| describe_operation(trace, group)).collect()
 }
 
-fn writes(effect: &Effect) -> bool {
-    matches!(effect.deed, Deed::Written(_) | Deed::WriteRefused)
+/// Returns whether `effect` repeats the operation of `group` at another counter.
+fn continues_group(effect: &Effect, group: &[&Effect]) -> bool {
+    let is_same_operation = is_write(group[0]) == is_write(effect);
+    is_same_operation && group.iter().all(|other| other.fence != effect.fence)
 }
 
-fn is_late(scene: &Scene<'_>, effect: &Effect) -> bool {
-    scene.holds.iter().any(|hold| hold.op == effect.op && hold.end <= effect.at)
+fn is_write(effect: &Effect) -> bool {
+    matches!(effect.deed, Access::Written(_) | Access::WriteRefused)
 }
 
-fn visited(scene: &Scene<'_>, visit: &[&Effect]) -> Moment {
-    let first = visit[0];
-    let who = worker(first.op);
-    let mut moment = Moment::new(
-        first.at,
-        Lane::Worker(who),
-        match (writes(first), is_late(scene, first)) {
-            (true, true) => format!("Worker {who}'s write is stale."),
-            (true, false) => format!("Worker {who} writes."),
-            (false, _) => format!("Worker {who} reads."),
-        },
-    );
-    let (mut is_refused, mut has_the_lock, mut destroys) = (false, false, None);
-    for effect in visit {
-        let broken = scene.broken_by(effect);
-        is_refused |= matches!(effect.deed, Deed::WriteRefused | Deed::ReadRefused);
-        for (rule, other) in &broken {
-            match rule {
-                Rule::HolderServed(_) => has_the_lock = true,
-                // The weakest fence comes first, so the last one is the strongest that did not help.
-                Rule::NoLostUpdate(fence) => destroys = Some((*fence, worker(*other))),
-                _ => {}
-            }
-        }
-        moment.is_wrong |= !broken.is_empty();
-        moment.deeds[effect.fence as usize] = Some(Done { deed: effect.deed, is_wrong: !broken.is_empty() });
+fn is_stale(trace: &Trace<'_>, effect: &Effect) -> bool {
+    trace.holds.iter().any(|hold| hold.op == effect.op && hold.end <= effect.at)
+}
+
+fn describe_operation(trace: &Trace<'_>, effects: &[&Effect]) -> Moment {
+    let first = effects[0];
+    let worker = worker_of(first.op);
+    let text = if !is_write(first) {
+        format!("Worker {worker} reads.")
+    } else if is_stale(trace, first) {
+        format!("Worker {worker}'s write is stale.")
+    } else {
+        format!("Worker {worker} writes.")
+    };
+    let mut moment = Moment::new(first.at, Lane::Worker(worker), text);
+
+    let mut breaches = Vec::new();
+    for effect in effects {
+        let broken = trace.broken_by(effect);
+        moment.accesses[effect.fence as usize] =
+            Some(CheckedAccess { access: effect.deed, is_violation: !broken.is_empty() });
+        breaches.extend(broken);
     }
-    if has_the_lock {
-        moment.says += " The fenced resource rejects the current holder.";
-    } else if is_refused {
-        moment.says += " The fenced resource rejects it.";
+    moment.is_violation = !breaches.is_empty();
+
+    if breaches.iter().any(|breach| matches!(breach.rule, Rule::HolderServed(_))) {
+        moment.text += " The fenced resource rejects the current holder.";
+    } else if effects.iter().any(|effect| matches!(effect.deed, Access::WriteRefused | Access::ReadRefused)) {
+        moment.text += " The fenced resource rejects it.";
     }
-    if let Some((fence, other)) = destroys {
-        let in_spite = match fence {
+
+    // Name only the strongest fencing mode that lost an update. The effects are ordered from the weakest mode.
+    for breach in breaches.iter().rev() {
+        let Rule::NoLostUpdate(fence) = breach.rule else { continue };
+        let condition = match fence {
             Fence::None => "Without fencing",
             Fence::Writes => "If only writes are fenced",
             Fence::ReadsAndWrites => "Even with fencing",
         };
-        moment.says += &format!(" {in_spite}, worker {other}'s update is lost.");
+        moment.text += &format!(" {condition}, worker {}'s update is lost.", breach.other_worker);
+        break;
     }
     moment
 }

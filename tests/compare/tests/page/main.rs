@@ -1,5 +1,5 @@
-//! The page that shows a report, as a browser shows it.
-#![allow(clippy::unwrap_used, reason = "a test that fails")]
+//! Tests the HTML report in a headless browser.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -27,8 +27,8 @@ async fn every_field_opens_its_picture() {
     assert_eq!(visit.errors, [""; 0]);
     assert_eq!(visit.seen.requests, [""; 0]);
     assert_eq!(visit.seen.shown, measured());
-    assert_eq!(visit.seen.leads_nowhere, [""; 0]);
-    assert_eq!(visit.seen.cut_off, [""; 0]);
+    assert_eq!(visit.seen.broken_links, [""; 0]);
+    assert_eq!(visit.seen.clipped, [""; 0]);
     assert_eq!(visit.seen.too_wide_for, [0; 0]);
     assert!(!visit.seen.is_dark);
     assert!((1..=800).contains(&visit.seen.summary_bottom), "the summary ends at {}", visit.seen.summary_bottom);
@@ -42,7 +42,7 @@ async fn it_can_be_read_on_a_phone_in_the_dark() {
     assert_eq!(visit.seen.width, 360);
 }
 
-/// The other tests could not fail otherwise.
+/// Shows that the other tests can detect a request or a script error.
 async fn a_page_that_loads_something_or_fails_is_noticed() {
     let page = "<!doctype html><img src='http://127.0.0.1:1/a.png'><script>console.error('a mistake')</script>";
     let visit = Visit::to(page, 360, "light").await;
@@ -69,38 +69,38 @@ async fn report() -> String {
     let directory = tempfile::tempdir().unwrap();
     let page = directory.path().join("report.html");
     let further = ["exploration.json", "exploration-defaults.json", "recovery-defaults.json"];
-    let made = Command::new(env!("CARGO_BIN_EXE_lock-compare"))
+    let status = Command::new(env!("CARGO_BIN_EXE_lock-compare"))
         .arg("report")
         .arg(comparison())
         .args(further.map(|file| comparison().with_file_name(file)))
         .arg("--out")
         .arg(&page)
         .status();
-    assert!(made.await.unwrap().success());
+    assert!(status.await.unwrap().success());
     fs::read_to_string(page).unwrap()
 }
 
-/// What a browser has shown and said.
+/// The result of loading a page: the probe's observations, and all other console messages.
 struct Visit {
-    seen: Seen,
+    seen: Observations,
     errors: Vec<String>,
 }
 
-/// What `probe.js` tells.
+/// What `probe.js` reports.
 #[derive(Debug, Deserialize)]
-struct Seen {
+struct Observations {
     width: u32,
     /// The widths of the windows in which a part of the page is beyond the edge.
     too_wide_for: Vec<u32>,
     is_dark: bool,
     /// How far from the top of the page the summary ends.
     summary_bottom: u32,
-    /// The fields of the matrix that have opened their picture.
+    /// The cells of the matrix whose link opened their timeline.
     shown: Vec<String>,
     /// Links without a target.
-    leads_nowhere: Vec<String>,
+    broken_links: Vec<String>,
     /// Pictures that are larger than their frame.
-    cut_off: Vec<String>,
+    clipped: Vec<String>,
     /// What the page has tried to load.
     requests: Vec<String>,
 }
@@ -111,9 +111,10 @@ impl Visit {
         let directory = tempfile::tempdir().unwrap();
         let outside = directory.path().join("outside.html");
         fs::write(directory.path().join("page.html"), page).unwrap();
-        // A window can't be as narrow as a phone.
+        // Use a frame, because a window cannot be as narrow as a phone.
         let frame = format!("<iframe src='page.html' style='width: {width}px; height: 800px; border: 0'></iframe>");
         fs::write(&outside, format!("<!doctype html>{frame}<script>{}</script>", include_str!("probe.js"))).unwrap();
+
         let scheme = if colors == "dark" { 0 } else { 1 };
         let browser = Command::new(CHROMIUM.name)
             .args([
@@ -133,11 +134,12 @@ impl Visit {
             .arg(outside)
             .kill_on_drop(true)
             .output();
-        let said = String::from_utf8(browser.await.unwrap().stderr).unwrap();
+        let stderr = String::from_utf8(browser.await.unwrap().stderr).unwrap();
+
         let console =
-            said.lines().filter_map(|line| line.split_once(":CONSOLE").map(|(_, message)| message.to_owned()));
+            stderr.lines().filter_map(|line| line.split_once(":CONSOLE").map(|(_, message)| message.to_owned()));
         let (seen, errors): (Vec<_>, Vec<_>) = console.partition(|message| message.contains("\"seen {"));
-        let seen = seen.first().unwrap_or_else(|| panic!("the browser told nothing of the page:\n{said}"));
+        let seen = seen.first().unwrap_or_else(|| panic!("the browser reported nothing about the page:\n{stderr}"));
         let json = &seen[seen.find('{').unwrap()..=seen.rfind('}').unwrap()];
         Self { seen: serde_json::from_str(json).unwrap(), errors }
     }

@@ -1,4 +1,4 @@
-// Reads the page in the frame as a reader does, and says what it has seen.
+// Exercises the page in the frame as a reader would, and logs its observations to the console.
 const seconds = (time) => new Promise((resolve) => setTimeout(resolve, time * 1000));
 addEventListener("load", async () => {
     const frame = document.querySelector("iframe");
@@ -7,21 +7,21 @@ addEventListener("load", async () => {
     seen.is_dark = frame.contentWindow.matchMedia("(prefers-color-scheme: dark)").matches;
     seen.summary_bottom = Math.ceil(page.querySelector(".summary")?.getBoundingClientRect().bottom ?? 0);
     const links = [...page.querySelectorAll("a[href^='#']")];
-    seen.leads_nowhere = links.filter((link) => !page.querySelector(link.hash)).map((link) => link.hash);
-    // Whoever clicks on a field sees its picture, with a text for those who don't see it.
+    seen.broken_links = links.filter((link) => !page.querySelector(link.hash)).map((link) => link.hash);
+    // A click on a cell must show its timeline, which must have a text alternative.
     seen.shown = [];
-    for (const field of page.querySelectorAll(".matrix td a")) {
+    for (const cell of page.querySelectorAll(".matrix td a")) {
         page.querySelectorAll("details").forEach((part) => (part.open = false));
-        field.click();
+        cell.click();
         await seconds(0.01);
-        const picture = page.querySelector(`${field.hash} svg[role=img]`);
+        const picture = page.querySelector(`${cell.hash} svg[role=img]`);
         if (picture?.checkVisibility() && picture.getBoundingClientRect().height > 50 && picture.ariaLabel.length > 50) {
-            seen.shown.push(field.hash.slice(1));
+            seen.shown.push(cell.hash.slice(1));
         }
     }
     seen.shown.sort();
     page.querySelectorAll("details").forEach((part) => (part.open = true));
-    seen.cut_off = [...page.querySelectorAll("svg[role=img]")].filter((picture) => {
+    seen.clipped = [...page.querySelectorAll("svg[role=img]")].filter((picture) => {
         const [ink, box] = [picture.getBBox(), picture.viewBox.baseVal];
         return ink.x < 0 || ink.y < 0 || ink.x + ink.width > box.width || ink.y + ink.height > box.height;
     }).map((picture) => picture.ariaLabel.slice(0, 60));

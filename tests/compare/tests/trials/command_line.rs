@@ -1,4 +1,4 @@
-//! The program as it is used.
+//! Tests of the command line: interruption and error messages.
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_lock-compare");
 
-/// How many processes run in a directory below this one.
+/// Counts the processes whose working directory is within `directory`.
 fn processes_in(directory: &Path) -> usize {
     let processes =
         fs::read_dir("/proc").unwrap().filter_map(|entry| fs::read_link(entry.ok()?.path().join("cwd")).ok());
@@ -19,15 +19,15 @@ fn processes_in(directory: &Path) -> usize {
 }
 
 pub(crate) async fn whoever_interrupts_it_finds_nothing_left() {
-    // All of its processes begin here, and keep here what they write.
+    // All processes of the run start in this directory, and write their files to it.
     let directory = TempDir::new().unwrap();
     let mut command = Command::new(PROGRAM);
     command.args(["run", "--scenarios", "S4", "--backends", "redis"]).current_dir(directory.path());
     command.env("TMPDIR", directory.path()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut running = command.spawn().unwrap();
-    // Itself, the server, the resource and two workers.
+    // Wait for lock-compare, the server, the resource and two workers.
     while processes_in(directory.path()) < 5 {
-        assert!(running.try_wait().unwrap().is_none(), "it has ended before it was interrupted");
+        assert!(running.try_wait().unwrap().is_none(), "lock-compare exited before it was interrupted");
         sleep(Duration::from_millis(10)).await;
     }
     kill_process(Pid::from_child(&running), Signal::INT).unwrap();
@@ -43,21 +43,21 @@ pub(crate) async fn whoever_interrupts_it_finds_nothing_left() {
 
 pub(crate) async fn a_server_that_is_missing_is_named_with_its_package() {
     let output = Command::new(PROGRAM).args(["run", "--backends", "redis"]).env("PATH", "").output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.starts_with("skipping redis: ") && said.contains("apt-get install redis-server"), "{said}");
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.starts_with("skipping redis: ") && stderr.contains("apt-get install redis-server"), "{stderr}");
     assert_eq!(output.status.code(), Some(69));
 }
 
 pub(crate) async fn what_is_wrong_in_the_command_line_is_named() {
-    let said = |args: &[&str]| {
+    let stderr = |args: &[&str]| {
         let output = Command::new(PROGRAM).args(args).output().unwrap();
         assert_eq!(output.status.code(), Some(2), "{args:?}");
         String::from_utf8(output.stderr).unwrap()
     };
-    let scenario = said(&["run", "--scenarios", "S1,S99"]);
+    let scenario = stderr(&["run", "--scenarios", "S1,S99"]);
     assert!(scenario.contains("'S99'") && scenario.contains("expected one of S0, S1, S2"), "{scenario}");
-    let duration = said(&["explore", "--duration", "soon"]);
+    let duration = stderr(&["explore", "--duration", "soon"]);
     assert!(duration.contains("'soon'") && duration.contains("--duration"), "{duration}");
-    let backend = said(&["run", "--backends", "abacus"]);
+    let backend = stderr(&["run", "--backends", "abacus"]);
     assert!(backend.contains("'abacus'") && backend.contains("expected one of file, redis"), "{backend}");
 }

@@ -1,4 +1,4 @@
-//! Clients as nobody should write them: each locks on Redis, and has one flaw.
+//! Redis lock clients with one deliberate flaw each.
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -11,31 +11,34 @@ use redis::{AsyncConnectionConfig, Client, Script};
 use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 
-/// A lease counts from when the yes came, and not from when it was asked for.
-pub(crate) const DEADLINE_FROM_REPLY: &str = "deadline-from-reply";
+/// A lease counts from the response instead of from the request.
+pub(crate) const DEADLINE_FROM_RESPONSE: &str = "deadline-from-response";
 
-/// A release deletes the lock, whoever has it.
-pub(crate) const RELEASE_WITHOUT_LOOK: &str = "release-without-look";
+/// A release deletes the lock without checking its owner.
+pub(crate) const UNCHECKED_RELEASE: &str = "unchecked-release";
 
 /// Each client counts its own tokens.
 pub(crate) const OWN_TOKENS: &str = "own-tokens";
 
-/// The leases are looked after on the thread on which the program computes.
+/// Leases are extended and monitored on the application's thread, which can be blocked.
 pub(crate) const ONE_THREAD: &str = "one-thread";
 
-const FLAWS: [&str; 4] = [DEADLINE_FROM_REPLY, RELEASE_WITHOUT_LOOK, OWN_TOKENS, ONE_THREAD];
+const FLAWS: [&str; 4] = [DEADLINE_FROM_RESPONSE, UNCHECKED_RELEASE, OWN_TOKENS, ONE_THREAD];
 
 /// With this variable, the test program is lock-compare, and the workers on `redis:` have the flaw that it names.
 pub(crate) const FLAW_OF_REDIS: &str = "LOCK_TEST_FLAW_OF_REDIS";
 
-/// A client of the service at a URL. The scheme says which flaw it has, if any.
+/// Creates a client for `url`. The scheme selects its flaw, if any.
 pub(crate) fn client(url: &str) -> Result<LockClient> {
-    let url = &std::env::var(FLAW_OF_REDIS).map_or(url.to_owned(), |flaw| url.replacen("redis", &flaw, 1));
+    let url = match std::env::var(FLAW_OF_REDIS) {
+        Ok(flaw) => url.replacen("redis", &flaw, 1),
+        Err(_) => url.to_owned(),
+    };
     if !FLAWS.iter().any(|flaw| url.starts_with(flaw)) {
-        return lock_compare::client(url);
+        return lock_compare::client(&url);
     }
     let mut schemes = lock_compare::schemes();
-    for flaw in [DEADLINE_FROM_REPLY, RELEASE_WITHOUT_LOOK, OWN_TOKENS] {
+    for flaw in [DEADLINE_FROM_RESPONSE, UNCHECKED_RELEASE, OWN_TOKENS] {
         schemes = schemes.with(flaw, move |url| {
             let mut settings = url.settings();
             let host = &settings.hosts()[0];
@@ -63,11 +66,11 @@ impl Flawed {
         Self { flaw, client, connection: OnceCell::new(), tokens: AtomicU64::new(1) }
     }
 
-    /// Runs a script on the lock's key and one for its token, with the owner and the ttl.
-    async fn runs(&self, script: &str, claim: &Claim) -> Result<i64> {
+    /// Runs a script with the keys of the lock and its token counter, and with the owner and the TTL as arguments.
+    async fn run(&self, script: &str, claim: &Claim) -> Result<i64> {
         let unavailable = |error: redis::RedisError| Error::new(ErrorKind::Unavailable, error.to_string());
-        let patience = AsyncConnectionConfig::new().set_response_timeout(Some(Duration::from_secs(20)));
-        let connecting = || self.client.get_multiplexed_async_connection_with_config(&patience);
+        let config = AsyncConnectionConfig::new().set_response_timeout(Some(Duration::from_secs(20)));
+        let connecting = || self.client.get_multiplexed_async_connection_with_config(&config);
         let mut connection = self.connection.get_or_try_init(connecting).await.map_err(unavailable)?.clone();
         let script = Script::new(script);
         let mut call = script.key(claim.name.as_str());
@@ -79,41 +82,40 @@ impl Flawed {
 #[async_trait]
 impl Backend for Flawed {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::new(Scope::Network, "nobody looks")
+        Capabilities::new(Scope::Network, "none: this backend is deliberately flawed")
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let (clock, script) = (
-            Clock::system(),
-            "return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) and redis.call('INCR', KEYS[2]) or 0",
-        );
-        let asked = clock.now();
-        let mut token = self.runs(script, claim).await?;
+        let clock = Clock::system();
+        let script =
+            "return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) and redis.call('INCR', KEYS[2]) or 0";
+        let requested = clock.now();
+        let mut token = self.run(script, claim).await?;
         if token == 0 {
             return Ok(Attempt::Contended(Contention::new().with_retry_after(Duration::from_millis(20))));
         }
         if self.flaw == OWN_TOKENS {
             token = self.tokens.fetch_add(1, Ordering::Relaxed).cast_signed();
         }
-        // The core counts from when it asked. With this much more, the lease counts from now on.
-        let late = if self.flaw == DEADLINE_FROM_REPLY { clock.now().since(asked) } else { Duration::ZERO };
+        // lock-core counts a lease from the request. Adding the round trip makes it count from the response.
+        let late = if self.flaw == DEADLINE_FROM_RESPONSE { clock.now().since(requested) } else { Duration::ZERO };
         Ok(Attempt::Granted(Grant::new(FencingToken::new(token.cast_unsigned())?, claim.ttl + late)))
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         let script = "return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('PEXPIRE', KEYS[1], ARGV[2]) or 0";
-        Ok(if self.runs(script, claim).await? == 1 { Extension::extended(claim.ttl) } else { Extension::Lost })
+        Ok(if self.run(script, claim).await? == 1 { Extension::extended(claim.ttl) } else { Extension::Lost })
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
         let script = match self.flaw {
-            RELEASE_WITHOUT_LOOK => "return redis.call('DEL', KEYS[1])",
+            UNCHECKED_RELEASE => "return redis.call('DEL', KEYS[1])",
             _ => "return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0",
         };
-        Ok(if self.runs(script, claim).await? == 1 { Release::Released } else { Release::NotHeld })
+        Ok(if self.run(script, claim).await? == 1 { Release::Released } else { Release::NotHeld })
     }
 
     async fn inspect(&self, _: &LockName) -> Result<Option<Holder>> {
-        Err(Error::new(ErrorKind::Unsupported, "nobody looks"))
+        Err(Error::new(ErrorKind::Unsupported, "inspect is not implemented"))
     }
 }

@@ -1,5 +1,5 @@
 //! Trials on real servers, and clients with one flaw each, which the rules have to find.
-#![allow(clippy::unwrap_used, reason = "a test that fails")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod command_line;
 mod exploration;
@@ -12,8 +12,8 @@ use std::process::ExitCode;
 use lock_lab::{MARIADB, MINIO, POSTGRES, REDIS, run_tests_with, tests};
 
 fn main() -> ExitCode {
-    if let Some(played) = lock_compare::plays_a_part(flawed_clients::client) {
-        return played;
+    if let Some(status) = lock_compare::run_if_child_process(flawed_clients::client) {
+        return status;
     }
     if std::env::var_os(flawed_clients::FLAW_OF_REDIS).is_some() {
         return lock_compare::main();

@@ -2,8 +2,10 @@ use lock_conformance::Event;
 use lock_core::FencingToken;
 
 use super::*;
-use crate::explore::hazard::{Assumptions, Topology, occurrences};
-use crate::explore::incident::{Injected, Roles};
+use crate::explore::hazard::Assumptions;
+use crate::explore::incident::Injected;
+use crate::explore::occurrences::{Topology, occurrences};
+use crate::explore::roles::{Promotion, Roles};
 use crate::explore::schedule::{ServerFault, Step};
 use crate::trial_log::Effect;
 
@@ -24,20 +26,23 @@ fn hold(worker: u64, token: u64, [granted, until]: [u64; 2]) -> Vec<Line> {
     vec![event(worker, granted, What::Asks), event(worker, granted, grant)]
 }
 
-fn effect(worker: u64, seconds: u64, fence: Fence, deed: Deed) -> Vec<Line> {
+fn effect(worker: u64, seconds: u64, fence: Fence, deed: Access) -> Vec<Line> {
     vec![Line::Effect(Effect { at: at(seconds), name: "a".parse().unwrap(), fence, op: worker << 32, deed })]
 }
 
+/// Servers 0 and 1 count as primaries, and server 2 as a replica.
 fn incident(fault: Fault, target: usize, [from, until]: [u64; 2]) -> Incident {
     let injected = Injected { target, was_primary: target < 2, description: String::new() };
-    Incident { step: Step { start: 0.0, duration: 0.0, fault }, injected, from: at(from), until: at(until) }
+    Incident { step: Step { start: 0.0, duration: 0.0, fault }, injected, span: Span::new(at(from), at(until)) }
 }
 
 /// A round on three servers, with a promotion at these seconds.
 fn round(url: &str, lines: &[Vec<Line>], incidents: &[Incident], promotions: &[u64]) -> Round {
     let topology = Topology { servers: 3, data_servers: 3, waits_for_all_replicas: url.contains("replicas=2") };
     let mut roles = Roles::default();
-    roles.promotions.extend(promotions.iter().map(|second| (1, (at(*second), at(*second)))));
+    for second in promotions {
+        roles.promotions.push(Promotion { server: 1, span: Span::new(at(*second), at(*second)) });
+    }
     Round {
         ttl: TTL,
         duration: Duration::ZERO,
@@ -57,8 +62,8 @@ fn found(round: &Round) -> Vec<(Kind, Option<Hazard>)> {
 /// Returns the cause of two holders from second 24, of which the first has had the lock since second 20.
 fn cause_of_overlap(url: &str, incidents: &[Incident], promotions: &[u64]) -> Option<Hazard> {
     let found = found(&round(url, &[hold(1, 1, [20, 25]), hold(2, 2, [24, 26])], incidents, promotions));
-    assert!(matches!(found[..], [(Kind::TwoHolders, _)]), "{found:?}");
-    found[0].1
+    let [(Kind::TwoHolders, cause)] = found[..] else { panic!("{found:?}") };
+    cause
 }
 
 #[test]
@@ -119,8 +124,8 @@ fn a_restart_explains_a_stale_write_on_the_baseline_but_not_on_the_backend() {
     let lines = [
         hold(1, 7, [20, 21]),
         hold(2, 1, [24, 26]),
-        effect(2, 24, fence, Deed::ReadRefused),
-        effect(1, 25, fence, Deed::Written(1)),
+        effect(2, 24, fence, Access::ReadRefused),
+        effect(1, 25, fence, Access::Written(1)),
     ];
     let restart = [incident(KILL, 0, [22, 23])];
     for (url, cause) in [("redis-counter://a", Some(Hazard::Restart)), ("redis://a", None)] {
@@ -130,11 +135,11 @@ fn a_restart_explains_a_stale_write_on_the_baseline_but_not_on_the_backend() {
 
 #[test]
 fn a_job_may_run_once_in_each_period() {
-    let runs = |second| {
-        let run = |worker, seconds, period| effect(worker, seconds, Fence::None, Deed::Written(period));
+    let runs = |second_period| {
+        let run = |worker, seconds, period| effect(worker, seconds, Fence::None, Access::Written(period));
         found(&round(
             "etcd://a",
-            &[hold(1, 1, [20, 21]), run(1, 20, 5), hold(2, 2, [22, 23]), run(2, 22, second)],
+            &[hold(1, 1, [20, 21]), run(1, 20, 5), hold(2, 2, [22, 23]), run(2, 22, second_period)],
             &[],
             &[],
         ))
