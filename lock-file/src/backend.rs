@@ -7,11 +7,11 @@ use lock_core::{
     Order, Page, Release, Restart, Result, Scope, TtlChange, Watching, async_trait,
 };
 
-use crate::claims::{self, Turn};
+use crate::blocking_calls::Locks;
+use crate::call_order::{self, Turn};
 use crate::config::FileConfig;
 use crate::executor::Executor;
-use crate::liveness::holder_life as life;
-use crate::locks::Locks;
+use crate::liveness::life_file as life;
 use crate::platform::ASSUMPTION;
 use crate::preflight::preflight;
 use crate::storage::watermarks;
@@ -69,9 +69,9 @@ impl Backend for FileBackend {
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        if claim.unsure || claims::is_busy(claim.owner) {
+        if claim.unsure || call_order::is_busy(claim.owner) {
             // Before it waits for that call: if this future is dropped meanwhile, that call still cleans up.
-            claims::mark_released(claim.owner);
+            call_order::mark_released(claim.owner);
         }
         let (turn, claim) = (Turn::of(claim.owner).await, claim.clone());
         self.executor.run(Some(turn), move |locks| locks.release(&claim)).await

@@ -5,8 +5,8 @@ use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::RwLock;
 use tokio::task::spawn_blocking;
 
-use crate::claims::Turn;
-use crate::locks::Locks;
+use crate::blocking_calls::Locks;
+use crate::call_order::Turn;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Executor {

@@ -1,9 +1,9 @@
 use lock_core::{Holder, LockName, Mode, Page, Result};
 
+use crate::blocking_calls::{Locks, at_once};
 use crate::liveness::clock_id::ClockId;
-use crate::locks::{Locks, at_once};
 use crate::protocol::lock_state::LockState;
-use crate::protocol::{self, readers};
+use crate::protocol::{self, live_entries};
 use crate::storage::directory_name::{Named, directory_name};
 use crate::storage::lock_directory::LockDirectory;
 use crate::storage::root::Root;
@@ -76,7 +76,7 @@ fn holders(directory: &LockDirectory<'_>, name: Option<&LockName>, limit: usize)
     let Some(seen) = at_once(protocol::look(directory, here))? else { return Ok(Vec::new()) };
     Ok(Vec::from_iter(match seen.state(here) {
         LockState::Shared(group, _) => {
-            let readers = at_once(readers::holders(directory, group, limit, seen.now, here))?;
+            let readers = at_once(live_entries::holders(directory, group, limit, seen.now, here))?;
             let holders = readers.iter().filter_map(|it| it.record.holder(Some(it.deadline.since(seen.now))));
             return Ok(holders.map(|holder| holder.with_mode(Mode::Shared)).collect());
         }

@@ -32,7 +32,8 @@
 compile_error!("lock-file requires 64-bit Linux or macOS");
 
 mod backend;
-mod claims;
+mod blocking_calls;
+mod call_order;
 mod config;
 mod error;
 mod executor;
@@ -40,7 +41,6 @@ mod executor;
 mod in_a_fork;
 mod inspect;
 mod liveness;
-mod locks;
 mod platform;
 mod preflight;
 mod protocol;
@@ -49,4 +49,4 @@ mod waiting;
 
 pub use backend::FileBackend;
 pub use config::FileConfig;
-pub use liveness::holder_life::life_files;
+pub use liveness::life_file::life_files;

@@ -4,7 +4,7 @@ use lock_core::{Finding, OwnerId, Result, Weakness};
 
 use crate::config::FileConfig;
 use crate::error::on_rights;
-use crate::liveness::holder_life::{self as life, Subject};
+use crate::liveness::life_file::{self as life, Subject};
 use crate::platform::{self, CLEANED};
 use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;

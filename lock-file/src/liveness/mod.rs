@@ -1,5 +1,5 @@
 //! Whether a holder is alive, and which clock its deadline refers to.
 
 pub(crate) mod clock_id;
-pub(crate) mod holder_life;
+pub(crate) mod life_file;
 pub(crate) mod time_offset;

@@ -2,11 +2,11 @@
 
 use lock_core::{Claim, Error, ErrorKind, FencingToken, Result};
 
-use super::cover::Cover;
 use super::directory::Directory;
 use super::generation::Generation;
+use super::group_lease::Cover;
+use super::live_entries::read_group;
 use super::lock_state::Seen;
-use super::readers::read_group;
 use super::record::{Damage, Record};
 use crate::liveness::clock_id::ClockId;
 

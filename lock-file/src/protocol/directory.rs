@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use lock_core::{BootTime, OwnerId, Result};
 
-use super::entry::EntryName;
+use super::entry_name::EntryName;
 use super::generation::Generation;
 use super::record::{Damage, Granted, Record};
-use crate::liveness::holder_life::{HolderLife, Subject};
+use crate::liveness::life_file::{HolderLife, Subject};
 
 /// The directory of one lock, as far as the steps need it.
 pub(crate) trait Directory {

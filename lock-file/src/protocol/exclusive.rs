@@ -11,7 +11,7 @@ use super::lock_state::LockState;
 use super::record::{Damage, Record};
 use super::{intent, shared};
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life::Subject;
+use crate::liveness::life_file::Subject;
 
 /// Takes the lock if it is free.
 pub(crate) async fn acquire<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result<Attempt> {

@@ -9,11 +9,11 @@ use lock_core::{BootTime, Claim, Place, Result};
 use super::chain::Ask;
 use super::directory::Directory;
 use super::generation::Generation;
+use super::live_entries::{self, first_live};
 use super::lock_state::LiveEntry;
-use super::readers::{self, first_live};
 use super::record::Record;
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life::Subject;
+use crate::liveness::life_file::Subject;
 
 /// How long an intent lasts without a request, at most. A waiter sends one at least every 2 s.
 const LIFETIME: Duration = Duration::from_secs(6);
@@ -31,7 +31,7 @@ pub(crate) async fn find<D: Directory>(directory: &D, now: BootTime, here: &Cloc
 /// Creates the claim's intent, or renews it.
 pub(super) async fn renew<D: Directory>(directory: &D, ask: &Ask<'_>) {
     if try_renew(directory, ask).await.is_err() || (ask.released)() {
-        let _ = readers::end(directory, Subject::Intent(ask.claim.owner)).await;
+        let _ = live_entries::end(directory, Subject::Intent(ask.claim.owner)).await;
     }
 }
 
@@ -56,6 +56,6 @@ async fn try_renew<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result<()> {
 /// Removes the claim's intent, if it may have one.
 pub(super) async fn withdraw<D: Directory>(directory: &D, claim: &Claim) {
     if claim.place.is_some() || claim.unsure {
-        let _ = readers::end(directory, Subject::Intent(claim.owner)).await;
+        let _ = live_entries::end(directory, Subject::Intent(claim.owner)).await;
     }
 }

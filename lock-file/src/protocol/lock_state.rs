@@ -2,9 +2,9 @@ use lock_core::BootTime;
 
 use crate::liveness::clock_id::ClockId;
 use crate::liveness::time_offset::TimeOffset;
-use crate::protocol::cover::Cover;
-use crate::protocol::entry::EntryName;
+use crate::protocol::entry_name::EntryName;
 use crate::protocol::generation::Generation;
+use crate::protocol::group_lease::Cover;
 use crate::protocol::record::{Damage, Record};
 
 /// The highest record, and the moment before it was read.

@@ -24,16 +24,16 @@
 //! two of them, in every possible order. On disk no step waits.
 
 mod chain;
-mod cover;
 pub(crate) mod directory;
-pub(crate) mod entry;
+pub(crate) mod entry_name;
 mod exclusive;
 pub(crate) mod generation;
+mod group_lease;
 pub(crate) mod intent;
 #[cfg(test)]
 mod interleavings;
+pub(crate) mod live_entries;
 pub(crate) mod lock_state;
-pub(crate) mod readers;
 pub(crate) mod record;
 mod shared;
 

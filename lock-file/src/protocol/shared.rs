@@ -15,14 +15,14 @@ use std::time::Duration;
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Release, Result};
 
 use super::chain::{Ask, already_released, create, look, of_another_process, settle, skip_to, unknown};
-use super::cover::{Cover, MAX_ENDED};
 use super::directory::Directory;
 use super::generation::Generation;
+use super::group_lease::{Cover, MAX_ENDED};
 use super::lock_state::{Group, LiveEntry, LockState, Seen};
 use super::record::Record;
-use super::{intent, readers};
+use super::{intent, live_entries};
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life::Subject;
+use crate::liveness::life_file::Subject;
 
 /// How often a call starts over. Readers do not refuse each other, so a call has to outlast a crowd of them.
 const ROUNDS: usize = 32;
@@ -177,7 +177,7 @@ async fn cover_without<D: Directory>(
 ) -> Result<Option<Cover>> {
     let is_live = async |token: Generation| {
         let names = group.entries.iter().filter(|name| name.token == token);
-        readers::first_live(directory, names, seen.now, clock_id).await.map(|entry| entry.is_some())
+        live_entries::first_live(directory, names, seen.now, clock_id).await.map(|entry| entry.is_some())
     };
     if !group.cover.includes(token) || !is_live(token).await? {
         return Ok(None);
@@ -201,13 +201,13 @@ async fn own_grant<'a, D: Directory>(
     claim: &Claim,
     clock_id: &ClockId,
 ) -> Result<Option<(&'a Cover, LiveEntry)>> {
-    let own = readers::find(directory, seen, claim.owner, clock_id).await?;
+    let own = live_entries::find(directory, seen, claim.owner, clock_id).await?;
     Ok(seen.group.as_ref().map(|group| &group.cover).zip(own))
 }
 
 /// Ends a reader, and frees the lock if it was the last.
 async fn leave<D: Directory>(directory: &D, reader: Subject, clock_id: &ClockId) -> Result<()> {
-    readers::end(directory, reader).await?;
+    live_entries::end(directory, reader).await?;
     free_if_unused(directory, clock_id).await;
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The files and directories on disk.
 
 pub(crate) mod directory_name;
-pub(crate) mod entries;
+pub(crate) mod entry_directory;
 pub(crate) mod layout;
 mod listing;
 pub(crate) mod lock_directory;

@@ -13,7 +13,7 @@ use nix::unistd::{UnlinkatFlags, linkat, unlinkat};
 
 use crate::error::failed;
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life::LifeDirectory;
+use crate::liveness::life_file::LifeDirectory;
 use crate::liveness::time_offset::TimeOffset;
 use crate::platform::{create_in_use, is_in_use};
 use crate::storage::layout::{self, TEMPORARIES};

@@ -1,8 +1,8 @@
 //! Wakes waiters and holders when a lock changes.
 
-mod outlook;
-#[cfg_attr(any(target_os = "macos", fencelock_portable), path = "portable.rs")]
-#[cfg_attr(not(any(target_os = "macos", fencelock_portable)), path = "native/mod.rs")]
+mod readiness;
+#[cfg_attr(any(target_os = "macos", fencelock_portable), path = "macos_polling.rs")]
+#[cfg_attr(not(any(target_os = "macos", fencelock_portable)), path = "linux_events/mod.rs")]
 mod watcher;
 
 pub(crate) use watcher::Watcher;

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use lock_core::{Attempt, Claim, Extension, FencingToken, LockName, Mode};
 
-use super::beliefs::{Belief, Sent};
+use super::actor_directory::View;
+use super::invariants::{Belief, Sent};
 use super::mutant::Mutant;
 use super::scenario::{Begin, Call, Role, Scenario};
-use super::view::View;
 use super::world::{Name, World, slot};
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life::{HolderLife, Subject};
-use crate::protocol::cover::Cover;
+use crate::liveness::life_file::{HolderLife, Subject};
 use crate::protocol::generation::Generation;
+use crate::protocol::group_lease::Cover;
 use crate::protocol::record::Record;
 use crate::protocol::{Ask, acquire, extend, force_release, release};
 

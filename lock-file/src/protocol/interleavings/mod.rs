@@ -5,10 +5,10 @@
 //! Readers may hold the lock together. After each step, a current and a 064b90e writer arrive in a copy of the world.
 
 mod actor;
-mod beliefs;
+mod actor_directory;
+mod invariants;
 mod mutant;
 mod scenario;
-mod view;
 mod world;
 
 use std::cell::RefCell;
@@ -18,9 +18,9 @@ use std::rc::Rc;
 use std::task::{Context, Waker};
 
 use self::actor::Lab;
+use self::actor_directory::View;
 use self::mutant::Mutant;
 use self::scenario::{Call, LONG_TTL, Role, Scenario};
-use self::view::View;
 use self::world::World;
 
 /// Two readers can make each other start over indefinitely, which only their random backoff ends.

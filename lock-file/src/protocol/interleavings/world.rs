@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use lock_core::{BootTime, OwnerId};
 
-use super::beliefs::Beliefs;
-use crate::liveness::holder_life::Subject;
-use crate::protocol::entry::EntryName;
+use super::invariants::Beliefs;
+use crate::liveness::life_file::Subject;
+use crate::protocol::entry_name::EntryName;
 use crate::protocol::generation::Generation;
 use crate::protocol::record::Record;
 

@@ -7,7 +7,7 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_enco
 use sha2::{Digest, Sha256};
 
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life::HolderLife;
+use crate::liveness::life_file::HolderLife;
 use crate::protocol::generation::Generation;
 
 /// One generation of a lock: who got it and until when, or that it is free.

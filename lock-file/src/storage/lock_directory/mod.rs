@@ -15,14 +15,14 @@ use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use crate::error::failed;
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life::{self as life, HolderLife, Subject};
+use crate::liveness::life_file::{self as life, HolderLife, Subject};
 use crate::platform::{is_in_use, sync_directory};
 use crate::protocol::directory::Directory;
-use crate::protocol::entry::EntryName;
+use crate::protocol::entry_name::EntryName;
 use crate::protocol::generation::Generation;
 use crate::protocol::record::{Damage, FREE, Granted, HELD_AT, LASTS, LASTS_AT, LONGEST, Record};
 use crate::storage::directory_name::directory_name;
-use crate::storage::entries::{ENTRIES, Entries};
+use crate::storage::entry_directory::{ENTRIES, Entries};
 use crate::storage::layout::{self, TEMPORARIES};
 use crate::storage::listing::snapshot;
 use crate::storage::root::{DIRECTORY, Root};

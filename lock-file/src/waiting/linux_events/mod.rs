@@ -18,13 +18,13 @@ use tokio::time::{sleep, timeout};
 
 use self::inotify::{Armed, Changes};
 use self::queue::QueuePlace;
+use crate::blocking_calls::Locks;
 use crate::executor::Executor;
-use crate::locks::Locks;
 use crate::storage::directory_name::directory_name;
-use crate::storage::entries::ENTRIES;
+use crate::storage::entry_directory::ENTRIES;
 use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;
-use crate::waiting::outlook::{Outlook, is_covered, outlook};
+use crate::waiting::readiness::{Outlook, is_covered, outlook};
 
 /// How long the way from the queue to the lock may take. A waiter that does not get there has given up or was killed.
 const WAY: Duration = Duration::from_millis(50);

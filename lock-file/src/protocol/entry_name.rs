@@ -5,7 +5,7 @@
 use std::fmt;
 
 use super::generation::Generation;
-use crate::liveness::holder_life::Subject;
+use crate::liveness::life_file::Subject;
 
 /// `reader.<token>.<owner>.<nonce>`, or the same with `writer` and token 0. Names sort by token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -11,8 +11,8 @@ use nix::unistd::{UnlinkatFlags, unlinkat};
 use super::root::{DIRECTORY, Root};
 use super::temporaries::Temporaries;
 use crate::error::failed;
-use crate::liveness::holder_life::Subject;
-use crate::protocol::entry::EntryName;
+use crate::liveness::life_file::Subject;
+use crate::protocol::entry_name::EntryName;
 use crate::protocol::record::Record;
 
 /// Its name in the lock's directory. It is created for the first reader.

@@ -7,9 +7,9 @@ use lock_core::{Claim, Finding, Holder, LockName, Mode, Notice, Result, Watching
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
+use crate::blocking_calls::Locks;
 use crate::executor::Executor;
-use crate::locks::Locks;
-use crate::waiting::outlook::{Outlook, is_covered, outlook};
+use crate::waiting::readiness::{Outlook, is_covered, outlook};
 
 /// The interval between the checks of one watch.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -4,12 +4,12 @@
 
 use lock_core::{BootTime, OwnerId, Result};
 
-use super::cover::Cover;
 use super::directory::Directory;
-use super::entry::EntryName;
+use super::entry_name::EntryName;
+use super::group_lease::Cover;
 use super::lock_state::{Group, LiveEntry, LockState, Seen};
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life::Subject;
+use crate::liveness::life_file::Subject;
 
 enum EntryState {
     Live(Box<LiveEntry>),

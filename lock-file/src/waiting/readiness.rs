@@ -3,11 +3,11 @@ use std::fs::File;
 
 use lock_core::{Claim, FencingToken, LockName, Mode, Result, Watching};
 
+use crate::blocking_calls::{Locks, at_once};
 use crate::liveness::clock_id::ClockId;
-use crate::locks::{Locks, at_once};
 use crate::protocol::lock_state::LockState;
 use crate::protocol::record::Record;
-use crate::protocol::{self, intent, readers};
+use crate::protocol::{self, intent, live_entries};
 
 /// What a watch has to wait for.
 pub(crate) enum Outlook {
@@ -32,7 +32,7 @@ pub(crate) fn outlook(locks: &Locks, claim: &Claim, what: Watching, opens_pipe: 
         let state = seen.state(here);
         let is_own = match state {
             LockState::Held(record, _) => record.is_granted_to(claim.owner),
-            _ => is_reader && at_once(readers::find(directory, &seen, claim.owner, here))?.is_some(),
+            _ => is_reader && at_once(live_entries::find(directory, &seen, claim.owner, here))?.is_some(),
         };
         if is_own == (what == Watching::Turn) {
             return Ok(Outlook::Ask);

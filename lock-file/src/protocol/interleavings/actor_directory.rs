@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use lock_core::{BootTime, Error, ErrorKind, OwnerId, Result};
 
-use super::beliefs::Sent;
+use super::invariants::Sent;
 use super::mutant::Mutant;
 use super::scenario::{Call, Role};
 use super::world::{File, Name, World, essence, slot};
-use crate::liveness::holder_life::{HolderLife, Subject};
-use crate::protocol::cover::Cover;
+use crate::liveness::life_file::{HolderLife, Subject};
 use crate::protocol::directory::Directory;
-use crate::protocol::entry::EntryName;
+use crate::protocol::entry_name::EntryName;
 use crate::protocol::generation::Generation;
+use crate::protocol::group_lease::Cover;
 use crate::protocol::record::{Damage, Granted, Record};
 
 /// The directory as one actor sees it.

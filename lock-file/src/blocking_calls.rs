@@ -4,11 +4,11 @@ use std::task::{Context, Poll, Waker};
 
 use lock_core::{Attempt, Claim, Clock, ErrorKind, Extension, FencingToken, LockName, Release, Result};
 
-use crate::claims;
+use crate::call_order;
 use crate::config::FileConfig;
 use crate::error::on_rights;
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::holder_life::{self as life, Subject};
+use crate::liveness::life_file::{self as life, Subject};
 use crate::protocol::{self, Ask};
 use crate::storage::directory_name::directory_name;
 use crate::storage::layout;
@@ -77,7 +77,7 @@ impl Locks {
         // does not concern this lock.
         let _ = self.sweep(claim.token);
         // An extension that was left behind may have noticed the release, and have ended the grant first.
-        Ok(if claims::take_ended(claim.owner) { Release::Released } else { released })
+        Ok(if call_order::take_ended(claim.owner) { Release::Released } else { released })
     }
 
     pub(crate) fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
@@ -116,7 +116,7 @@ impl Locks {
 }
 
 fn with_ask<T>(claim: &Claim, call: impl FnOnce(&Ask<'_>) -> Result<T>) -> Result<T> {
-    let (released, ended) = (|| claims::is_released(claim.owner), || claims::note_ended(claim.owner));
+    let (released, ended) = (|| call_order::is_released(claim.owner), || call_order::note_ended(claim.owner));
     call(&Ask { claim, clock_id: ClockId::here()?, released: &released, ended: &ended })
 }
 
@@ -198,7 +198,7 @@ mod tests {
         let mut claim = Claim::new(LockName::new("a").unwrap(), Duration::from_secs(60));
         assert!(matches!(locks.acquire(&claim).unwrap(), Attempt::Granted(_)));
         // As when the extension is under way, and its future is dropped for the release.
-        claims::mark_released(claim.owner);
+        call_order::mark_released(claim.owner);
         claim.ttl *= 2;
         assert_eq!(locks.extend(&claim).unwrap(), Extension::Lost);
         assert_eq!(locks.inspect(&claim.name).unwrap(), None);
