@@ -12,11 +12,11 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::capacity::Client;
+use crate::expiring_map::Recent;
 use crate::key::{Key, Kind};
-use crate::recent::Recent;
 use crate::record::Record;
-use crate::records::Records;
 use crate::store::{Snapshot, Store};
+use crate::store_access::Records;
 use crate::time::ServerTime;
 use crate::traffic::{Pause, Traffic};
 

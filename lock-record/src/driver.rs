@@ -16,10 +16,10 @@ use crate::key::Key;
 use crate::last_write::LastWrites;
 use crate::latency::Latency;
 use crate::record::Record;
-use crate::records::Records;
 use crate::retries::Retries;
 use crate::rules::Transaction;
 use crate::store::{Snapshot, Store};
+use crate::store_access::Records;
 use crate::time::ServerTime;
 
 /// Calls that share a concurrency limit. Separate limits keep waiters and watches from delaying extensions.

@@ -6,8 +6,8 @@ use std::time::Duration;
 use lock_core::OwnerId;
 use tokio::time::Instant;
 
+use crate::expiring_map::Recent;
 use crate::key::Key;
-use crate::recent::Recent;
 use crate::store::{Snapshot, Stored};
 use crate::time::ServerTime;
 
