@@ -8,10 +8,10 @@ use lock_core::{
 };
 
 use crate::blocking_calls::Locks;
-use crate::call_order::{self, Turn};
+use crate::call_order::{self, CallPermit};
 use crate::config::FileConfig;
 use crate::executor::Executor;
-use crate::liveness::life_file as life;
+use crate::liveness::life_file;
 use crate::platform::ASSUMPTION;
 use crate::preflight::preflight;
 use crate::storage::watermarks;
@@ -55,8 +55,9 @@ impl Backend for FileBackend {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let (turn, claim) = (Turn::of(claim.owner).await, claim.clone());
-        self.executor.run(Some(turn), move |locks| locks.acquire(&claim)).await
+        let permit = CallPermit::acquire(claim.owner).await;
+        let claim = claim.clone();
+        self.executor.run(Some(permit), move |locks| locks.acquire(&claim)).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
@@ -64,17 +65,19 @@ impl Backend for FileBackend {
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        let (turn, claim) = (Turn::of(claim.owner).await, claim.clone());
-        self.executor.run(Some(turn), move |locks| locks.extend(&claim)).await
+        let permit = CallPermit::acquire(claim.owner).await;
+        let claim = claim.clone();
+        self.executor.run(Some(permit), move |locks| locks.extend(&claim)).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
         if claim.unsure || call_order::is_busy(claim.owner) {
-            // Before it waits for that call: if this future is dropped meanwhile, that call still cleans up.
+            // Mark the claim before waiting for an earlier call, so that it cleans up even if this future is dropped.
             call_order::mark_released(claim.owner);
         }
-        let (turn, claim) = (Turn::of(claim.owner).await, claim.clone());
-        self.executor.run(Some(turn), move |locks| locks.release(&claim)).await
+        let permit = CallPermit::acquire(claim.owner).await;
+        let claim = claim.clone();
+        self.executor.run(Some(permit), move |locks| locks.release(&claim)).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
@@ -89,14 +92,13 @@ impl Backend for FileBackend {
 
     async fn watch(&self, claim: &Claim, what: Watching) {
         if self.watcher.wait(claim, what).await.is_err() {
-            // The caller will see the error with its next request. Returning here would only make it ask again and
-            // again.
+            // The caller's next request reports the error. Returning here would make it retry in a busy loop.
             pending().await
         }
     }
 
-    async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        if self.watcher.wait_for_other_holder(name, seen).await.is_err() {
+    async fn watch_holder(&self, name: &LockName, last_holder: Option<&Holder>) {
+        if self.watcher.wait_for_other_holder(name, last_holder).await.is_err() {
             pending().await
         }
     }
@@ -107,7 +109,8 @@ impl Backend for FileBackend {
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        let (prefix, after) = (prefix.to_owned(), after.cloned());
+        let prefix = prefix.to_owned();
+        let after = after.cloned();
         self.executor.run(None, move |locks| locks.list(&prefix, after.as_ref())).await
     }
 
@@ -127,14 +130,14 @@ impl Backend for FileBackend {
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {
-        let looked = self.executor.run(None, |locks| Ok(preflight(&locks.config))).await;
-        looked.unwrap_or_else(|error| vec![Finding::refused("directory", error, "")])
+        let findings = self.executor.run(None, |locks| Ok(preflight(&locks.config))).await;
+        findings.unwrap_or_else(|error| vec![Finding::refused("directory", error, "")])
     }
 
     async fn close(&self) {
         self.executor.drain().await;
         self.watcher.close();
-        life::tidy();
+        life_file::remove_unused();
     }
 }
 
@@ -149,14 +152,14 @@ mod tests {
     #[tokio::test]
     async fn close_waits_for_calls_whose_futures_were_dropped() {
         let backend = FileBackend::new(FileConfig::new("/none"));
-        let (go_on, stopped) = mpsc::channel::<()>();
+        let (resume, stopped) = mpsc::channel::<()>();
         {
             let call = std::pin::pin!(backend.executor.run(None, move |_| Ok(stopped.recv())));
             tokio::select! { biased; _ = call => panic!("it is stopped"), () = std::future::ready(()) => {} }
         }
         let mut close = std::pin::pin!(backend.close());
         tokio::select! { biased; () = &mut close => panic!("a call is under way"), () = std::future::ready(()) => {} }
-        go_on.send(()).unwrap();
+        resume.send(()).unwrap();
         close.await;
     }
 

@@ -1,3 +1,5 @@
+//! The blocking implementation of the backend's operations: opens the directories, and runs the protocol on them.
+
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
@@ -6,122 +8,136 @@ use lock_core::{Attempt, Claim, Clock, ErrorKind, Extension, FencingToken, LockN
 
 use crate::call_order;
 use crate::config::FileConfig;
-use crate::error::on_rights;
+use crate::error::with_permission_advice;
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::life_file::{self as life, Subject};
-use crate::protocol::{self, Ask};
+use crate::liveness::life_file::{self, Subject};
+use crate::protocol::{self, Request};
 use crate::storage::directory_name::directory_name;
 use crate::storage::layout;
 use crate::storage::lock_directory::LockDirectory;
 use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;
 
-/// How often a process looks for files that killed processes have left behind, in seconds.
-const SWEEP: u64 = 15 * 60;
+/// The seconds between two sweeps for files that killed processes have left behind.
+const SWEEP_INTERVAL_SECS: u64 = 15 * 60;
 
-/// A process looks for the first time after one in this many tokens. Otherwise each of many short-lived processes would
-/// look.
-const FIRST_SWEEP: u64 = 16;
+/// A process runs its first sweep only after releasing one in this many tokens. Otherwise every short-lived process
+/// would sweep.
+const TOKENS_PER_FIRST_SWEEP: u64 = 16;
 
-/// The locks of one directory, by system calls, which may block.
+/// The value of [`Locks::swept_at`] before the first sweep.
+const NEVER_SWEPT: u64 = 0;
+
+/// The locks in one root directory. All operations may block.
 #[derive(Debug)]
 pub(crate) struct Locks {
     pub(crate) config: FileConfig,
     /// Writes do not rely on this check. It keeps reads from reporting the locks of another layout as free.
     is_layout_checked: AtomicBool,
-    /// When the temporary files were last looked through, in seconds since the boot.
-    swept: AtomicU64,
+    /// The time of the last sweep, in seconds since boot.
+    swept_at: AtomicU64,
 }
 
 impl Locks {
     pub(crate) fn new(config: FileConfig) -> Self {
-        Self { config, is_layout_checked: AtomicBool::new(false), swept: AtomicU64::new(0) }
+        Self { config, is_layout_checked: AtomicBool::new(false), swept_at: AtomicU64::new(NEVER_SWEPT) }
     }
 
-    /// Does something. If it fails for want of rights, adds what to do about it.
+    /// Runs `calls` once the layout is checked, and adds a remedy to a permission error.
     pub(crate) fn run<T>(&self, calls: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
         if !self.is_layout_checked.load(Ordering::Relaxed) {
             layout::check(self.config.directory())?;
             self.is_layout_checked.store(true, Ordering::Relaxed);
         }
-        calls(self).map_err(|error| on_rights(&self.config, error))
+        calls(self).map_err(|error| with_permission_advice(&self.config, error))
     }
 
     pub(crate) fn acquire(&self, claim: &Claim) -> Result<Attempt> {
         let root = Root::open_or_create(&self.config)?;
         let directory = LockDirectory::open_or_create(&root, &claim.name)?;
-        let answer = with_ask(claim, |ask| at_once(protocol::acquire(&directory, ask)));
-        let may_hold = match &answer {
+        let result = with_request(claim, |request| run_steps(protocol::acquire(&directory, request)));
+        let may_hold = match &result {
             Ok(attempt) => matches!(attempt, Attempt::Granted(_)),
             Err(error) => error.kind() == ErrorKind::Unavailable,
         };
         if !may_hold {
-            life::end(Subject::Grant(claim.owner).within(self.config.directory()));
+            life_file::remove_deadline(Subject::Grant(claim.owner).within(self.config.directory()));
         }
-        answer
+        result
     }
 
     pub(crate) fn extend(&self, claim: &Claim) -> Result<Extension> {
         self.in_directory(&claim.name, Extension::Lost, |directory| {
-            with_ask(claim, |ask| at_once(protocol::extend(directory, ask)))
+            with_request(claim, |request| run_steps(protocol::extend(directory, request)))
         })
     }
 
     pub(crate) fn release(&self, claim: &Claim) -> Result<Release> {
         let released = self.in_directory(&claim.name, Release::NotHeld, |directory| {
-            at_once(protocol::release(directory, claim, ClockId::here()?))
+            run_steps(protocol::release(directory, claim, ClockId::here()?))
         })?;
-        // Even if its record is gone.
-        life::end(Subject::Grant(claim.owner).within(self.config.directory()));
-        // Now, since nobody waits for this claim any more. If files can't be removed, on a full disk for example, that
-        // does not concern this lock.
+        // Remove the deadline even if the record no longer exists.
+        life_file::remove_deadline(Subject::Grant(claim.owner).within(self.config.directory()));
+        // A sweep delays no waiter at this point. Its failure, as on a full disk, does not affect this lock.
         let _ = self.sweep(claim.token);
-        // An extension that was left behind may have noticed the release, and have ended the grant first.
-        Ok(if call_order::take_ended(claim.owner) { Release::Released } else { released })
+        // A cancelled extension may have noticed the release, and ended the grant first.
+        let was_ended_earlier = call_order::take_grant_ended(claim.owner);
+        Ok(if was_ended_earlier { Release::Released } else { released })
     }
 
     pub(crate) fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         self.in_directory(name, Release::NotHeld, |directory| {
-            at_once(protocol::force_release(directory, name, only, ClockId::here()?))
+            run_steps(protocol::force_release(directory, name, only, ClockId::here()?))
         })
     }
 
-    /// Does something in the directory of a lock, or gives `otherwise` where there is none.
+    /// Runs `operation` in the directory of a lock, or returns `if_missing` if that directory does not exist.
     pub(crate) fn in_directory<T>(
         &self,
         name: &LockName,
-        otherwise: T,
-        act: impl FnOnce(&LockDirectory<'_>) -> Result<T>,
+        if_missing: T,
+        operation: impl FnOnce(&LockDirectory<'_>) -> Result<T>,
     ) -> Result<T> {
-        let Some(root) = Root::open(&self.config)? else { return Ok(otherwise) };
+        let Some(root) = Root::open(&self.config)? else { return Ok(if_missing) };
         match LockDirectory::open(&root, directory_name(name))? {
-            Some(directory) => act(&directory),
-            None => Ok(otherwise),
+            Some(directory) => operation(&directory),
+            None => Ok(if_missing),
         }
     }
 
     fn sweep(&self, released: Option<FencingToken>) -> Result<()> {
-        let now = Clock::system().now().since_boot().as_secs().max(1);
-        let last = self.swept.load(Ordering::Relaxed);
-        let is_first = || released.is_none_or(|token| token.as_u64() % FIRST_SWEEP == 1);
-        if (if last == 0 { is_first() } else { now - last > SWEEP })
-            && self.swept.compare_exchange(last, now, Ordering::Relaxed, Ordering::Relaxed).is_ok()
-            && let Some(root) = Root::open(&self.config)?
-        {
+        let now = Clock::system().now().since_boot().as_secs().max(NEVER_SWEPT + 1);
+        let last = self.swept_at.load(Ordering::Relaxed);
+        let is_due = if last == NEVER_SWEPT {
+            released.is_none_or(|token| token.as_u64() % TOKENS_PER_FIRST_SWEEP == 1)
+        } else {
+            now - last > SWEEP_INTERVAL_SECS
+        };
+        if !is_due {
+            return Ok(());
+        }
+
+        // If several threads find the sweep due, only one runs it.
+        let has_won = self.swept_at.compare_exchange(last, now, Ordering::Relaxed, Ordering::Relaxed).is_ok();
+        if has_won && let Some(root) = Root::open(&self.config)? {
             Temporaries::open(&root)?.sweep();
-            Temporaries::of_waiters(&root)?.sweep();
+            Temporaries::open_for_waiters(&root)?.sweep();
         }
         Ok(())
     }
 }
 
-fn with_ask<T>(claim: &Claim, call: impl FnOnce(&Ask<'_>) -> Result<T>) -> Result<T> {
-    let (released, ended) = (|| call_order::is_released(claim.owner), || call_order::note_ended(claim.owner));
-    call(&Ask { claim, clock_id: ClockId::here()?, released: &released, ended: &ended })
+fn with_request<T>(claim: &Claim, call: impl FnOnce(&Request<'_>) -> Result<T>) -> Result<T> {
+    call(&Request {
+        claim,
+        clock_id: ClockId::here()?,
+        is_released: &|| call_order::is_released(claim.owner),
+        on_grant_ended: &|| call_order::set_grant_ended(claim.owner),
+    })
 }
 
-/// Runs steps that never wait, since they are system calls.
-pub(crate) fn at_once<T>(steps: impl Future<Output = T>) -> T {
+/// Runs protocol steps on a real directory. They block instead of yielding, so one poll completes them.
+pub(crate) fn run_steps<T>(steps: impl Future<Output = T>) -> T {
     match pin!(steps).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => output,
         Poll::Pending => unreachable!("no step on disk waits"),
@@ -147,7 +163,7 @@ mod tests {
         assert_eq!(token(locks.acquire(&first).unwrap()), 1);
         locks.release(&first).unwrap();
         assert_eq!(token(locks.acquire(&claim()).unwrap()), 2);
-        // Nothing of this record has reached the disk.
+        // Simulate a crash before any of this record was written to disk.
         fs::write(directory.path().join("a/0000000000000002"), "").unwrap();
         let here = ClockId::here().unwrap();
         let earlier = ClockId { boot: "earlier".to_owned(), ..here.clone() };
@@ -168,7 +184,7 @@ mod tests {
         assert_eq!(locks.acquire(&claim()).unwrap_err().kind(), ErrorKind::Denied);
         fs::write(directory.path().join("a/0000000000000002"), "").unwrap();
         assert_eq!(locks.inspect(&first.name).unwrap(), None);
-        // All tokens that could have been given out before the crash are skipped.
+        // All tokens that could have been issued before the crash are skipped.
         assert_eq!(token(locks.acquire(&claim()).unwrap()), 1003);
         assert_eq!(token(locks.acquire(&claim()).unwrap()), 0);
     }
@@ -183,9 +199,9 @@ mod tests {
         let entry = fs::read_dir(directory.path().join("a/.claims")).unwrap().next().unwrap().unwrap().path();
         fs::write(&entry, "").unwrap();
         let path = directory.path().join("a/0000000000000001");
-        let mut cover = Record::parse(&fs::read(&path).unwrap()).unwrap();
-        cover.clock_id.boot = "earlier".to_owned();
-        fs::write(&path, cover.to_text()).unwrap();
+        let mut lease = Record::parse(&fs::read(&path).unwrap()).unwrap();
+        lease.clock_id.boot = "earlier".to_owned();
+        fs::write(&path, lease.to_text()).unwrap();
         assert!(matches!(locks.acquire(&claim).unwrap(), Attempt::Granted(grant) if grant.token.as_u64() == 1002));
         assert_eq!(locks.release(&claim).unwrap(), Release::Released);
         assert!(!entry.exists());
@@ -197,7 +213,7 @@ mod tests {
         let locks = Locks::new(FileConfig::new(directory.path()));
         let mut claim = Claim::new(LockName::new("a").unwrap(), Duration::from_secs(60));
         assert!(matches!(locks.acquire(&claim).unwrap(), Attempt::Granted(_)));
-        // As when the extension is under way, and its future is dropped for the release.
+        // Simulate an extension that is still running when its future is dropped for the release.
         call_order::mark_released(claim.owner);
         claim.ttl *= 2;
         assert_eq!(locks.extend(&claim).unwrap(), Extension::Lost);

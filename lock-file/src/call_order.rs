@@ -1,3 +1,5 @@
+//! Runs the calls of each claim one at a time, and remembers which claims were released.
+
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -7,20 +9,32 @@ use lock_core::internal::{PerProcess, lock, pop_front_if};
 use lock_core::{BootTime, Clock, OwnerId};
 use tokio::sync::OwnedMutexGuard;
 
-/// How long the end of a claim is remembered: longer than any of its calls can take.
-const DEAD_MARK: Duration = Duration::from_secs(15 * 60);
+/// How long a release is remembered: longer than any call can take.
+const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
 
-/// What this process knows of its claims, across all backends and runtimes.
+/// The state of this process's claims, across all backends and runtimes.
 ///
-/// A system call goes on even if its future is dropped. So the calls of each claim take turns, and a call that was left
-/// behind finds out whether its claim has been released meanwhile.
+/// A call continues after its future is dropped. So the claim's next call has to wait for it, and it has to be able to
+/// check whether its claim has since been released.
 #[derive(Debug, Default)]
 struct Claims {
-    turns: HashMap<OwnerId, Arc<tokio::sync::Mutex<()>>>,
-    /// And whether a call that was left behind has ended the grant, so that the release finds nothing to end.
-    released: HashMap<OwnerId, bool>,
-    /// In the order of their ends.
-    marks: VecDeque<(BootTime, OwnerId)>,
+    queues: HashMap<OwnerId, Arc<tokio::sync::Mutex<()>>>,
+    /// The claims that were released while an earlier call may still have been running.
+    released: HashMap<OwnerId, Tombstone>,
+    /// When each tombstone expires, oldest first.
+    expirations: VecDeque<Expiration>,
+}
+
+#[derive(Debug)]
+struct Tombstone {
+    /// Whether an earlier call has ended the grant, so that the release finds nothing to end.
+    has_grant_ended: bool,
+}
+
+#[derive(Debug)]
+struct Expiration {
+    at: BootTime,
+    owner: OwnerId,
 }
 
 static CLAIMS: PerProcess<Mutex<Claims>> = PerProcess::new(|_| Mutex::default());
@@ -29,54 +43,54 @@ fn claims() -> MutexGuard<'static, Claims> {
     lock(CLAIMS.get())
 }
 
-/// The turn of one call among those of its claim. When it is dropped, the next call gets its turn.
+/// The permission to run one call of a claim. Dropping it admits the next call.
 #[derive(Debug)]
-pub(crate) struct Turn {
+pub(crate) struct CallPermit {
     owner: OwnerId,
     queue: Arc<tokio::sync::Mutex<()>>,
     guard: Option<OwnedMutexGuard<()>>,
 }
 
-impl Turn {
-    /// Waits until no other call of this claim is under way.
+impl CallPermit {
+    /// Waits until no other call of this claim is running.
     ///
     /// # Cancel safety
     ///
-    /// Dropping it gives up the place in the queue.
-    pub(crate) async fn of(owner: OwnerId) -> Self {
-        let queue = Arc::clone(claims().turns.entry(owner).or_default());
-        let mut turn = Self { owner, queue, guard: None };
-        turn.guard = Some(Arc::clone(&turn.queue).lock_owned().await);
-        turn
+    /// Dropping the future gives up its place in the queue.
+    pub(crate) async fn acquire(owner: OwnerId) -> Self {
+        let queue = Arc::clone(claims().queues.entry(owner).or_default());
+        let mut permit = Self { owner, queue, guard: None };
+        permit.guard = Some(Arc::clone(&permit.queue).lock_owned().await);
+        permit
     }
 }
 
-impl Drop for Turn {
+impl Drop for CallPermit {
     fn drop(&mut self) {
         let mut claims = claims();
         self.guard = None;
-        // Only the map and this turn have it: nobody else waits.
+        // If only the map and this permit refer to the queue, no other call is waiting.
         if Arc::strong_count(&self.queue) == 2 {
-            claims.turns.remove(&self.owner);
+            claims.queues.remove(&self.owner);
         }
     }
 }
 
-/// Whether a call of this claim is under way.
+/// Returns whether a call of this claim is running or waiting.
 pub(crate) fn is_busy(owner: OwnerId) -> bool {
-    claims().turns.contains_key(&owner)
+    claims().queues.contains_key(&owner)
 }
 
 /// Remembers that this claim has been released.
 pub(crate) fn mark_released(owner: OwnerId) {
     let now = Clock::system().now();
     let mut claims = claims();
-    while let Some((_, old)) = pop_front_if(&mut claims.marks, |(end, _)| *end <= now) {
-        claims.released.remove(&old);
+    while let Some(expired) = pop_front_if(&mut claims.expirations, |expiration| expiration.at <= now) {
+        claims.released.remove(&expired.owner);
     }
     if let Entry::Vacant(vacant) = claims.released.entry(owner) {
-        vacant.insert(false);
-        claims.marks.push_back((now + DEAD_MARK, owner));
+        vacant.insert(Tombstone { has_grant_ended: false });
+        claims.expirations.push_back(Expiration { at: now + TOMBSTONE_TTL, owner });
     }
 }
 
@@ -85,15 +99,18 @@ pub(crate) fn is_released(owner: OwnerId) -> bool {
 }
 
 /// Remembers that a call of this claim has ended its grant, for the release that is still to come.
-pub(crate) fn note_ended(owner: OwnerId) {
-    if let Some(ended) = claims().released.get_mut(&owner) {
-        *ended = true;
+pub(crate) fn set_grant_ended(owner: OwnerId) {
+    if let Some(tombstone) = claims().released.get_mut(&owner) {
+        tombstone.has_grant_ended = true;
     }
 }
 
-/// Whether a call of this claim has ended its grant before the release did. Answers yes only once.
-pub(crate) fn take_ended(owner: OwnerId) -> bool {
-    claims().released.get_mut(&owner).is_some_and(std::mem::take)
+/// Returns whether an earlier call of this claim has ended its grant, and clears that flag.
+pub(crate) fn take_grant_ended(owner: OwnerId) -> bool {
+    match claims().released.get_mut(&owner) {
+        Some(tombstone) => std::mem::take(&mut tombstone.has_grant_ended),
+        None => false,
+    }
 }
 
 #[cfg(test)]
@@ -103,9 +120,9 @@ mod tests {
     #[tokio::test]
     async fn calls_of_one_claim_take_turns_and_leave_nothing() {
         let owner = OwnerId::random();
-        let first = Turn::of(owner).await;
-        let mut second = Box::pin(Turn::of(owner));
-        let mut third = Box::pin(Turn::of(owner));
+        let first = CallPermit::acquire(owner).await;
+        let mut second = Box::pin(CallPermit::acquire(owner));
+        let mut third = Box::pin(CallPermit::acquire(owner));
         assert!(ready_now(&mut second).await.is_none());
         assert!(ready_now(&mut third).await.is_none());
         drop(second);
@@ -121,7 +138,8 @@ mod tests {
 
     #[test]
     fn a_release_is_remembered() {
-        let (released, other) = (OwnerId::random(), OwnerId::random());
+        let released = OwnerId::random();
+        let other = OwnerId::random();
         mark_released(released);
         mark_released(released);
         assert!(is_released(released) && !is_released(other));
@@ -129,13 +147,14 @@ mod tests {
 
     #[test]
     fn that_a_call_ended_the_grant_is_told_once() {
-        let (released, other) = (OwnerId::random(), OwnerId::random());
+        let released = OwnerId::random();
+        let other = OwnerId::random();
         mark_released(released);
-        assert!(!take_ended(released));
-        note_ended(released);
-        note_ended(other);
-        assert!(take_ended(released) && !take_ended(released));
-        assert!(is_released(released) && !take_ended(other));
+        assert!(!take_grant_ended(released));
+        set_grant_ended(released);
+        set_grant_ended(other);
+        assert!(take_grant_ended(released) && !take_grant_ended(released));
+        assert!(is_released(released) && !take_grant_ended(other));
     }
 
     #[test]

@@ -6,8 +6,8 @@ use nix::unistd::{Uid, User, geteuid};
 
 pub(crate) const WRITABLE_BY_OTHERS: mode_t = 0o022;
 
-/// All rights, the sticky bit, and the bit that hands the directory's group on to what is made inside.
-pub(crate) const SHARED: mode_t = 0o3777;
+/// The mode bits that the subdirectories of a shared directory inherit: all permissions, sticky and setgid.
+pub(crate) const SHARED_MODE_BITS: mode_t = 0o3777;
 
 /// Configuration for a [`FileBackend`](crate::FileBackend): the lock directory, and whether users share it.
 ///
@@ -26,7 +26,7 @@ impl FileConfig {
     /// Unless it is [shared](Self::with_shared), a missing directory is created with mode 0700 by the first acquire or
     /// preflight check.
     pub fn new(directory: impl AsRef<Path>) -> Self {
-        // Without a trailing slash, which would follow a symbolic link.
+        // This removes a trailing slash, with which `open` would follow a symbolic link.
         let directory = directory.as_ref().components().collect();
         Self { directory, shared: false, in_place: false, clock: Clock::system() }
     }
@@ -99,7 +99,10 @@ impl FileConfig {
         if user.is_root() {
             return Ok(PathBuf::from("/var/lib/lockctl"));
         }
-        let home = User::from_uid(user).ok().flatten().map(|entry| entry.dir);
+        let home = match User::from_uid(user) {
+            Ok(Some(entry)) => Some(entry.dir),
+            Ok(None) | Err(_) => None,
+        };
         directory_in(home, user)
     }
 
@@ -122,11 +125,13 @@ impl FileConfig {
 }
 
 fn directory_in(home: Option<PathBuf>, user: Uid) -> Result<PathBuf> {
-    home.filter(|home| home.is_absolute()).map(|home| home.join(".local/state/lockctl")).ok_or_else(|| {
-        let message =
-            format!("no home directory for uid {user} in the user database; specify a path, as in file:/path");
-        Error::new(ErrorKind::InvalidConfig, message)
-    })
+    if let Some(home) = home
+        && home.is_absolute()
+    {
+        return Ok(home.join(".local/state/lockctl"));
+    }
+    let message = format!("no home directory for uid {user} in the user database; specify a path, as in file:/path");
+    Err(Error::new(ErrorKind::InvalidConfig, message))
 }
 
 #[cfg(test)]

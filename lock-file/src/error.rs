@@ -1,3 +1,5 @@
+//! Turns failed system calls into errors that suggest a remedy.
+
 use std::error::Error as _;
 use std::io;
 use std::path::Path;
@@ -8,14 +10,13 @@ use nix::errno::Errno;
 use nix::sys::stat::stat;
 use nix::unistd::geteuid;
 
-use crate::config::{FileConfig, SHARED, WRITABLE_BY_OTHERS};
+use crate::config::{FileConfig, SHARED_MODE_BITS, WRITABLE_BY_OTHERS};
 
-/// The error for a system call that has failed, with what to do about it if that is known. `doing` is a verb such as
-/// "write".
-pub(crate) fn failed(doing: &str, path: &Path, errno: impl Into<io::Error>) -> Error {
+/// Returns the error for a failed system call, with a remedy if one is known. `action` is a verb such as "write".
+pub(crate) fn io_error(action: &str, path: &Path, errno: impl Into<io::Error>) -> Error {
     let error = errno.into();
     let (kind, remedy) = match Errno::from_raw(error.raw_os_error().unwrap_or_default()) {
-        // What to do depends on who is to use the directory: `on_rights` adds it.
+        // The remedy depends on whether the directory is shared, so `with_permission_advice` adds it.
         Errno::EACCES => (ErrorKind::Denied, ""),
         Errno::EPERM => (ErrorKind::Denied, "; use a directory owned by this user, on a file system with hard links"),
         Errno::EROFS => (ErrorKind::Denied, "; use a directory on a writable file system"),
@@ -24,27 +25,27 @@ pub(crate) fn failed(doing: &str, path: &Path, errno: impl Into<io::Error>) -> E
             "; the path is a symbolic link or a file, or one of its parents is not a directory; use a directory",
         ),
         Errno::ENAMETOOLONG => (ErrorKind::InvalidConfig, "; use a shorter path"),
-        // Not `Unavailable`: asking again and again would not make room.
+        // Not `Unavailable`, because retrying does not free any space.
         Errno::ENOSPC | Errno::EDQUOT => (ErrorKind::Denied, "; free up disk space or quota"),
         Errno::EFBIG => (ErrorKind::Denied, "; raise the file size limit (ulimit -f)"),
         Errno::EMFILE | Errno::ENFILE => (ErrorKind::Unavailable, "; raise the open file limit"),
         _ => (ErrorKind::Unavailable, ""),
     };
     let path = truncate(&path.to_string_lossy(), URL_LIMIT);
-    Error::new(kind, format!("cannot {doing} {path}: {error}{remedy}")).with_source(error)
+    Error::new(kind, format!("cannot {action} {path}: {error}{remedy}")).with_source(error)
 }
 
-/// Adds to an error about missing rights what to do about it.
-pub(crate) fn on_rights(config: &FileConfig, error: Error) -> Error {
+/// Adds a remedy to an error that was caused by `EACCES`.
+pub(crate) fn with_permission_advice(config: &FileConfig, error: Error) -> Error {
     let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
     if cause.and_then(io::Error::raw_os_error) != Some(Errno::EACCES as i32) {
         return error;
     }
     let remedy = if config.is_shared() {
         let path = config.directory();
-        let mode = stat(path).map_or(0, |found| found.st_mode & SHARED);
-        let mode = if mode & WRITABLE_BY_OTHERS == 0 { 0o1777 } else { mode };
-        // Whoever may write there can make a link to somebody else's file.
+        let current_mode = stat(path).map_or(0, |found| found.st_mode & SHARED_MODE_BITS);
+        let mode = if current_mode & WRITABLE_BY_OTHERS == 0 { 0o1777 } else { current_mode };
+        // The command skips symbolic links: any user of the directory can create one to another user's file.
         format!(
             "all users of a shared directory need write access to its subdirectories and read access to its files; to \
              fix the permissions, run once as its owner: \
@@ -52,34 +53,34 @@ pub(crate) fn on_rights(config: &FileConfig, error: Error) -> Error {
             quoted(path)
         )
     } else {
-        another_directory(config)
+        directory_advice(config)
     };
     Error::new(error.kind(), format!("{error}; {remedy}")).with_source(error)
 }
 
-/// A path, quoted for a shell: somebody may run the advice as root.
+/// Quotes a path for a shell, since an operator may run the suggested command as root.
 fn quoted(path: &Path) -> String {
     format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
 }
 
-/// What to do about a directory with wrong rights. Only suggests changing a directory that is used for nothing but
-/// locks: the machine may rely on the rights of any other one.
-pub(crate) fn another_directory(config: &FileConfig) -> String {
+/// Returns the remedy for a directory with the wrong permissions. It suggests changing only the default lock directory,
+/// because the system may rely on the permissions of any other.
+pub(crate) fn directory_advice(config: &FileConfig) -> String {
     if config.is_shared() {
         return "create and use a dedicated lock directory: install -d -m 1777 /var/lib/locks".to_owned();
     }
     match FileConfig::default_directory() {
-        Ok(own) if own == config.directory() => {
+        Ok(default) if default == config.directory() => {
             format!(
                 "fix the permissions of the default lock directory: chown {0} {1} && chmod 700 {1}",
                 geteuid(),
-                quoted(&own)
+                quoted(&default)
             )
         }
-        Ok(own) => format!(
+        Ok(default) => format!(
             "use another directory, or the URL file: without a path, which selects {}; to share locks between users, \
              create a dedicated directory (install -d -m 1777 /var/lib/locks) and set shared=true",
-            own.display()
+            default.display()
         ),
         Err(_) => "use a dedicated lock directory that is private to this user".to_owned(),
     }
@@ -91,10 +92,10 @@ mod tests {
 
     #[test]
     fn a_failure_names_the_path_and_what_to_do() {
-        let error = failed("write", Path::new("/a/b"), Errno::ENOSPC);
+        let error = io_error("write", Path::new("/a/b"), Errno::ENOSPC);
         assert_eq!(error.kind(), ErrorKind::Denied);
         let text = error.to_string();
         assert!(text.starts_with("cannot write /a/b: ") && text.ends_with("; free up disk space or quota"), "{text}");
-        assert_eq!(failed("open", Path::new("/a"), Errno::EACCES).kind(), ErrorKind::Denied);
+        assert_eq!(io_error("open", Path::new("/a"), Errno::EACCES).kind(), ErrorKind::Denied);
     }
 }

@@ -6,50 +6,50 @@ use tokio::sync::RwLock;
 use tokio::task::spawn_blocking;
 
 use crate::blocking_calls::Locks;
-use crate::call_order::Turn;
+use crate::call_order::CallPermit;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Executor {
     locks: Arc<Locks>,
-    /// Read by each call that is under way, even if its future was dropped.
-    under_way: Arc<RwLock<()>>,
+    /// Each running call holds a read guard, even after its future was dropped.
+    in_flight: Arc<RwLock<()>>,
 }
 
 impl Executor {
     pub(crate) fn new(locks: Locks) -> Self {
-        Self { locks: Arc::new(locks), under_way: Arc::default() }
+        Self { locks: Arc::new(locks), in_flight: Arc::default() }
     }
 
-    /// Runs system calls where they may block. Once begun they go on even if this future is dropped, and the claim's
-    /// next call waits for them.
+    /// Runs `calls` on a thread that may block. Once started, they continue even if this future is dropped, and hold
+    /// `permit` until they finish.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
-        turn: Option<Turn>,
+        permit: Option<CallPermit>,
         calls: impl FnOnce(&Locks) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let locks = Arc::clone(&self.locks);
-        let under_way = Arc::clone(&self.under_way).read_owned().await;
+        let in_flight = Arc::clone(&self.in_flight).read_owned().await;
         let in_place = locks.config.calls_in_place();
         let calls = move || {
-            let _until_done = (under_way, turn);
+            let _until_done = (in_flight, permit);
             locks.run(calls)
         };
         if in_place {
             return calls();
         }
         let running = spawn_blocking(calls);
-        running.await.unwrap_or_else(|stopped| {
-            let (kind, why) = if stopped.is_panic() {
+        running.await.unwrap_or_else(|join_error| {
+            let (kind, reason) = if join_error.is_panic() {
                 (ErrorKind::Unexpected, "the file operation panicked")
             } else {
                 (ErrorKind::Unavailable, "the runtime shut down before the file operation completed")
             };
-            Err(Error::new(kind, format!("{why}; its outcome is unknown")).with_source(stopped))
+            Err(Error::new(kind, format!("{reason}; its outcome is unknown")).with_source(join_error))
         })
     }
 
     /// Waits for the calls that have started.
     pub(crate) async fn drain(&self) {
-        drop(self.under_way.write().await);
+        drop(self.in_flight.write().await);
     }
 }

@@ -3,18 +3,18 @@ use std::path::Path;
 use lock_core::{Finding, OwnerId, Result, Weakness};
 
 use crate::config::FileConfig;
-use crate::error::on_rights;
-use crate::liveness::life_file::{self as life, Subject};
-use crate::platform::{self, CLEANED};
+use crate::error::with_permission_advice;
+use crate::liveness::life_file::{self, Subject};
+use crate::platform::{self, CLEANED_DIRECTORIES};
 use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;
 use crate::waiting::Watcher;
 
-/// Checks whether a directory is fit for locks, by doing there what a lock needs.
+/// Checks that a directory is suitable for locks, by trying the operations that a lock needs.
 pub(crate) fn preflight(config: &FileConfig) -> Vec<Finding> {
     let root = match Root::open_or_create(config) {
         Ok(root) => root,
-        Err(error) => return vec![Finding::refused("directory", on_rights(config, error), "")],
+        Err(error) => return vec![Finding::refused("directory", with_permission_advice(config, error), "")],
     };
     let mut findings = vec![Finding::good("directory", root.path().display().to_string())];
     if root.is_shared() {
@@ -24,9 +24,9 @@ pub(crate) fn preflight(config: &FileConfig) -> Vec<Finding> {
             "any user with write access can hold any lock indefinitely",
         ));
     }
-    findings.push(match try_out(&root) {
+    findings.push(match check_file_operations(&root) {
         Ok(()) => Finding::good("writing", "files can be created, hard-linked and locked"),
-        Err(error) => Finding::refused("writing", on_rights(config, error), ""),
+        Err(error) => Finding::refused("writing", with_permission_advice(config, error), ""),
     });
     findings.push(file_system(&root));
     findings.push(Watcher::preflight());
@@ -61,18 +61,16 @@ fn file_system(root: &Root<'_>) -> Finding {
 
 fn cleaned_ancestor(directory: &Path) -> Option<&'static str> {
     let directory = directory.canonicalize().ok()?;
-    CLEANED
-        .iter()
-        .copied()
-        .find(|cleaned| Path::new(cleaned).canonicalize().is_ok_and(|real| directory.starts_with(real)))
+    let is_ancestor = |path: &str| Path::new(path).canonicalize().is_ok_and(|real| directory.starts_with(real));
+    CLEANED_DIRECTORIES.iter().copied().find(|path| is_ancestor(path))
 }
 
-fn try_out(root: &Root<'_>) -> Result<()> {
+fn check_file_operations(root: &Root<'_>) -> Result<()> {
     let temporaries = Temporaries::open(root)?;
-    temporaries.try_out()?;
-    // Some sandboxed kernels have no such locks.
+    temporaries.check_hard_links()?;
+    // Some sandboxed kernels lack the file locks that store deadlines.
     let subject = Subject::Grant(OwnerId::random()).within(root.path());
-    life::begin(&temporaries, subject, root.clock().now())?;
-    life::end(subject);
+    life_file::publish_deadline(&temporaries, subject, root.clock().now())?;
+    life_file::remove_deadline(subject);
     Ok(())
 }

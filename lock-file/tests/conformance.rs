@@ -1,4 +1,4 @@
-//! The file backend passes the whole suite, except for the cases that need a queue in order.
+//! The file backend passes the whole suite, except for the cases that need a FIFO queue.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 use std::fs::{self, File};
@@ -27,33 +27,34 @@ fn main() -> ExitCode {
         .run()
 }
 
-/// Locks in a new directory, with what an operator can do by hand: read the records, and change one.
+/// Returns a service in a new directory, whose hooks read and edit the records directly.
 fn start() -> io::Result<Service> {
     let directory = tempfile::tempdir()?;
     let path = directory.path().to_owned();
-    let (evicted, looked) = (path.clone(), path.clone());
+    let evict_path = path.clone();
+    let read_path = path.clone();
     let service = Service::new(move || FileBackend::new(FileConfig::new(directory.path())))
         .with_address(path.to_str().expect("a temporary directory has a readable path"))
         .with_evict(move |name| {
-            let ended = end(&evicted, &name);
-            async move { ended.expect("the record can be changed") }
+            let result = mark_free(&evict_path, &name);
+            async move { result.expect("the record can be changed") }
         })
         .with_look(move |name| {
-            let entry = look(&looked, &name);
+            let entry = read_entry(&read_path, &name);
             async move { entry.expect("the record can be read").into_iter().collect() }
         });
     Ok(service)
 }
 
 /// Marks the lock as free in its record.
-fn end(locks: &Path, name: &LockName) -> io::Result<()> {
+fn mark_free(locks: &Path, name: &LockName) -> io::Result<()> {
     let Some((path, record)) = highest_record(locks, name)? else { return Ok(()) };
     let digit = record.find(HELD).expect("a record says whether it is held") + HELD.len();
     File::options().write(true).open(path)?.write_all_at(b"0", digit as u64)
 }
 
-/// What the record of the lock says, if it is held.
-fn look(locks: &Path, name: &LockName) -> io::Result<Option<Entry>> {
+/// Reads the lock's record, and returns its entry if it is held.
+fn read_entry(locks: &Path, name: &LockName) -> io::Result<Option<Entry>> {
     let Some((_, record)) = highest_record(locks, name)? else { return Ok(None) };
     let value = |key: &str| record.lines().find_map(|line| line.strip_prefix(key));
     if value(HELD.trim_start()) != Some("1") {
@@ -61,14 +62,14 @@ fn look(locks: &Path, name: &LockName) -> io::Result<Option<Entry>> {
     }
     let deadline = match value("life ").and_then(|life| life.split_once(' ')) {
         Some((file, slot)) => deadline(locks, file, slot.parse().expect("a slot is a number"))?,
-        // The cover of readers.
+        // The group lease of readers has no life file.
         None => Some(Duration::from_nanos(value("deadline-ns ").unwrap().parse().unwrap())),
     };
-    let left = deadline.and_then(|deadline| deadline.checked_sub(Clock::system().now().since_boot()));
-    Ok(left.map(|left| Entry::new().with_remaining(left)))
+    let remaining = deadline.and_then(|deadline| deadline.checked_sub(Clock::system().now().since_boot()));
+    Ok(remaining.map(|remaining| Entry::new().with_remaining(remaining)))
 }
 
-/// Until when a grant lasts: the millisecond whose byte its holder has locked, in its slot of 2^41 bytes.
+/// Reads a grant's deadline: the offset of the locked byte in its slot of 2^41 bytes, in milliseconds.
 #[cfg(not(any(target_os = "macos", fencelock_portable)))]
 fn deadline(locks: &Path, life: &str, slot: i64) -> io::Result<Option<Duration>> {
     use std::os::unix::fs::OpenOptionsExt;
@@ -92,7 +93,10 @@ fn deadline(locks: &Path, life: &str, slot: i64) -> io::Result<Option<Duration>>
     };
     fcntl(&file, FcntlArg::F_OFD_GETLK(&mut lock))?;
     let is_locked = i32::from(lock.l_type) != libc::F_UNLCK;
-    Ok(is_locked.then(|| Duration::from_millis((lock.l_start - first).try_into().unwrap())))
+    if !is_locked {
+        return Ok(None);
+    }
+    Ok(Some(Duration::from_millis((lock.l_start - first).try_into().unwrap())))
 }
 
 /// Reads a grant's deadline from its cell in the life file.
@@ -102,15 +106,21 @@ fn deadline(locks: &Path, life: &str, slot: u32) -> io::Result<Option<Duration>>
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened?,
     };
-    let mut cell = [0; 12];
-    file.read_exact_at(&mut cell, u64::from(slot % 4096) * 16)?;
-    let is_held = file.try_lock_shared().is_err() && cell[..4] == slot.to_be_bytes();
-    Ok(is_held.then(|| Duration::from_millis(u64::from_be_bytes(cell[4..].try_into().unwrap()))))
+    const CELLS: u32 = 4096;
+    const CELL_BYTES: u64 = 16;
+    let mut cell = [0; size_of::<u32>() + size_of::<u64>()];
+    file.read_exact_at(&mut cell, u64::from(slot % CELLS) * CELL_BYTES)?;
+    let (stored_slot, millis) = cell.split_at(size_of::<u32>());
+    let is_held = file.try_lock_shared().is_err() && stored_slot == slot.to_be_bytes();
+    if !is_held {
+        return Ok(None);
+    }
+    Ok(Some(Duration::from_millis(u64::from_be_bytes(millis.try_into().unwrap()))))
 }
 
 const HELD: &str = "\nheld ";
 
-/// The record that counts, and where it is.
+/// Returns the path and the text of a lock's highest record.
 fn highest_record(locks: &Path, name: &LockName) -> io::Result<Option<(PathBuf, String)>> {
     // The names of the suite need no other escape.
     let directory = locks.join(name.as_str().replace('/', "%2F"));

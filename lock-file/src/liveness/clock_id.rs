@@ -10,23 +10,23 @@ use crate::platform::boot_id;
 /// The inode number of the initial time namespace, which the kernel fixes (`PROC_TIME_INIT_INO`).
 const INITIAL_TIME_NAMESPACE: u64 = 0xEFFF_FFFA;
 
-/// Identifies the clock that a record's deadline refers to. It can't be compared with any other clock.
+/// Identifies the clock that a record's deadline refers to. Times on different clocks are not directly comparable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClockId {
     /// The machine: its machine-id, or its name if it has none.
     pub(crate) host: String,
-    /// The boot, by the kernel's random id.
+    /// The kernel's random boot ID.
     pub(crate) boot: String,
-    /// The time namespace: a container may have been given another boot-time clock. 0 if the kernel knows none.
+    /// The time namespace, since a container can have its own boot-time clock. 0 if the kernel lacks time namespaces.
     pub(crate) time_namespace: u64,
 }
 
 impl ClockId {
-    /// Where this process is. It does not change while the process lives.
+    /// Returns the clock of this process, which never changes.
     ///
     /// # Errors
     ///
-    /// Unavailable when the kernel does not tell.
+    /// `Unavailable` if the boot ID cannot be read.
     pub(crate) fn here() -> Result<&'static Self> {
         static HERE: OnceBox<ClockId> = OnceBox::new();
         HERE.get_or_try_init(|| Self::read().map(Box::new))
@@ -34,11 +34,12 @@ impl ClockId {
 
     /// Returns whether this clock is from an earlier boot of the machine that `here` is on.
     ///
-    /// A container without a machine-id has only its host name, which changes when it is recreated. Such a name
-    /// decides nothing on a file system that only one machine can mount.
+    /// A container without a machine-id has only its host name, which changes when it is recreated. So a different host
+    /// name is ignored on a file system that only one machine can mount.
     pub(crate) fn is_earlier_boot_of(&self, here: &Self, is_local: bool) -> bool {
         let is_machine_id = |host: &str| host.len() == 32 && host.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let may_be_renamed = is_local && !(is_machine_id(&self.host) && is_machine_id(&here.host));
+        let has_machine_ids = is_machine_id(&self.host) && is_machine_id(&here.host);
+        let may_be_renamed = is_local && !has_machine_ids;
         self.boot != here.boot && (self.host == here.host || may_be_renamed)
     }
 

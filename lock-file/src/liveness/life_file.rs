@@ -1,3 +1,11 @@
+//! Life files, which tie grants to the lifetime of their process.
+//!
+//! A process that holds locks keeps one life file open. Each grant has a slot in it, which stores the deadline in the
+//! [platform](crate::platform)'s format. The grants end when no process has the file open any more.
+//!
+//! Child processes inherit the file, because they may continue the work after their parent has died. The grant then
+//! lasts until they exit, or until its deadline.
+
 use std::collections::HashMap;
 use std::fmt;
 use std::fs::{self, File};
@@ -12,31 +20,32 @@ use std::time::Duration;
 use lock_core::internal::{PerProcess, lock};
 use lock_core::{BootTime, OwnerId, Result};
 
-use crate::error::failed;
-use crate::platform::{Deadlines, Kept, LAST_MILLISECOND, SLOTS, read_deadline};
+use crate::error::io_error;
+use crate::platform::{Deadlines, LAST_MILLISECOND, SLOTS, SlotDeadline, read_deadline};
 
 /// The directory that has the life files.
 pub(crate) trait LifeDirectory {
-    /// Creates a life file that child processes inherit. Returns its name, its path and its descriptor.
-    fn life_file(&self) -> Result<(String, PathBuf, File)>;
+    /// Creates a life file that child processes inherit.
+    fn create_life_file(&self) -> Result<NewLifeFile>;
 
-    /// Opens the directory of locks that this one is in.
+    /// Opens the root directory of the locks, which contains this one.
     fn root(&self) -> Result<File>;
 
     /// Returns whether `name` still refers to `file`.
-    fn leads_to(&self, name: &str, file: &File) -> bool;
+    fn is_same_file(&self, name: &str, file: &File) -> bool;
 }
 
-/// Where the kernel knows of a grant: the life file, and the slot in it.
-///
-/// A process that holds locks has one file open, with a deadline for each grant in the [platform](crate::platform)'s
-/// format. The grants end when no process has the file open any more.
-///
-/// Whatever the process has started inherits the file. A process that dies may leave a child that goes on with the work. Then the grant
-/// lasts until its deadline.
+/// A life file that was just created.
+pub(crate) struct NewLifeFile {
+    pub(crate) name: String,
+    pub(crate) path: PathBuf,
+    pub(crate) file: File,
+}
+
+/// Where the deadline of a grant is published.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HolderLife {
-    /// The name of the file, beside the other ones.
+pub(crate) struct LifeSlot {
+    /// The name of the life file in the [`LifeDirectory`].
     pub(crate) file: String,
     pub(crate) slot: u32,
 }
@@ -52,13 +61,13 @@ pub(crate) enum Subject {
 /// A subject in one directory of locks. In a migration, one owner can have grants in two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct LifeKey {
-    directory: u64,
+    directory_hash: u64,
     subject: Subject,
 }
 
 impl Subject {
     pub(crate) fn within(self, directory: &Path) -> LifeKey {
-        LifeKey { directory: BuildHasherDefault::<DefaultHasher>::new().hash_one(directory), subject: self }
+        LifeKey { directory_hash: BuildHasherDefault::<DefaultHasher>::new().hash_one(directory), subject: self }
     }
 }
 
@@ -70,8 +79,8 @@ struct LifeFile {
     /// The directory of locks. systemd-tmpfiles does not clean a directory while a process has a BSD lock on it.
     root: File,
     is_root_locked: bool,
-    next: u32,
-    grants: HashMap<LifeKey, Kept>,
+    next_slot: u32,
+    grants: HashMap<LifeKey, SlotDeadline>,
 }
 
 /// The life files of this process: one in each directory of locks.
@@ -84,55 +93,63 @@ static LIFE_FILES: PerProcess<Mutex<Vec<LifeFile>>> = PerProcess::new(|inherited
     Mutex::default()
 });
 
-fn known() -> MutexGuard<'static, Vec<LifeFile>> {
+fn open_life_files() -> MutexGuard<'static, Vec<LifeFile>> {
     lock(LIFE_FILES.get())
 }
 
-/// Lets the kernel know that `subject` has a grant until `deadline`, or for as long as this process and its children
-/// live.
-pub(crate) fn begin(pipes: &impl LifeDirectory, subject: LifeKey, deadline: BootTime) -> Result<HolderLife> {
-    let mut life_files = known();
-    // A directory may have been removed or replaced, and what is in it with it.
-    let found = life_files.iter().enumerate().find_map(|(index, life)| {
-        let slot = life.deadlines.vacant_slot(life.next)?;
-        (slot < SLOTS && pipes.leads_to(&life.name, &life.deadlines.file)).then_some((index, slot))
-    });
-    let (index, slot) = if let Some(found) = found {
-        found
-    } else {
-        let root = pipes.root()?;
-        let (name, path, file) = pipes.life_file()?;
-        let grants = HashMap::new();
-        let deadlines = Deadlines::new(file);
-        life_files.push(LifeFile { deadlines, path, name, root, is_root_locked: false, next: 0, grants });
-        (life_files.len() - 1, 0)
-    };
-    let life = &mut life_files[index];
+/// Publishes that `key` lasts until `deadline`, unless this process and its children exit earlier.
+pub(crate) fn publish_deadline(directory: &impl LifeDirectory, key: LifeKey, deadline: BootTime) -> Result<LifeSlot> {
+    let mut files = open_life_files();
+    let (file, slot) = find_or_create_slot(&mut files, directory)?;
     // No slot is used twice, since a record that could not be marked as free may still point to it.
-    life.next = slot + 1;
-    life.keep(subject, slot, deadline)?;
-    let file = life.name.clone();
-    // An earlier attempt may have used another file, in which `prolong` must not find it.
-    for other in life_files.iter_mut().filter(|other| other.name != file) {
-        other.end(subject);
+    file.next_slot = slot + 1;
+    file.set_deadline(key, slot, deadline)?;
+    let name = file.name.clone();
+
+    // An earlier attempt may have used another file, in which `extend_deadline` must not find the key.
+    for other in files.iter_mut().filter(|other| other.name != name) {
+        other.remove_deadline(key);
     }
-    Ok(HolderLife { file, slot })
+    Ok(LifeSlot { file: name, slot })
 }
 
-/// Extends the grant of `subject` until `deadline`. `false` if this process has none.
-pub(crate) fn prolong(subject: LifeKey, deadline: BootTime) -> Result<bool> {
-    let mut life_files = known();
-    for life in life_files.iter_mut() {
-        if let Some(slot) = life.grants.get(&subject).map(|kept| kept.slot) {
-            return life.keep(subject, slot, deadline).map(|()| true);
+/// Returns a life file in `directory`, and a vacant slot in it. Adds a new file to `files` if none has room.
+fn find_or_create_slot<'a>(
+    files: &'a mut Vec<LifeFile>,
+    directory: &impl LifeDirectory,
+) -> Result<(&'a mut LifeFile, u32)> {
+    for (index, file) in files.iter().enumerate() {
+        let Some(slot) = file.deadlines.vacant_slot(file.next_slot) else { continue };
+        // The file may belong to another directory, or to one that has since been removed or replaced.
+        if slot < SLOTS && directory.is_same_file(&file.name, &file.deadlines.file) {
+            return Ok((&mut files[index], slot));
+        }
+    }
+    let index = files.len();
+    files.push(LifeFile::create(directory)?);
+    Ok((&mut files[index], 0))
+}
+
+/// Moves the deadline of `key`. Returns `false` if this process has published none.
+pub(crate) fn extend_deadline(key: LifeKey, deadline: BootTime) -> Result<bool> {
+    for file in open_life_files().iter_mut() {
+        if let Some(published) = file.grants.get(&key) {
+            file.set_deadline(key, published.slot, deadline)?;
+            return Ok(true);
         }
     }
     Ok(false)
 }
 
-/// Lets the kernel forget the grant of `subject`. Returns whether there was one.
-pub(crate) fn end(subject: LifeKey) -> bool {
-    known().iter_mut().any(|life| life.end(subject))
+/// Removes the deadline of `key`, and returns whether one was removed.
+pub(crate) fn remove_deadline(key: LifeKey) -> bool {
+    for file in open_life_files().iter_mut() {
+        let is_removed = file.remove_deadline(key);
+        if is_removed {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns duplicates of the file descriptors that tie this process's locks to its lifetime.
@@ -145,72 +162,89 @@ pub(crate) fn end(subject: LifeKey) -> bool {
 ///
 /// Returns an error if a descriptor cannot be duplicated because the process has too many open files.
 pub fn life_files() -> io::Result<Vec<OwnedFd>> {
-    known().iter().map(|life| life.deadlines.file.as_fd().try_clone_to_owned()).collect()
+    open_life_files().iter().map(|life| life.deadlines.file.as_fd().try_clone_to_owned()).collect()
 }
 
 /// Removes the life files that no grant needs.
-pub(crate) fn tidy() {
-    known().retain(|life| {
-        if life.grants.is_empty() {
-            let _ = fs::remove_file(&life.path);
-        }
-        !life.grants.is_empty()
-    });
+pub(crate) fn remove_unused() {
+    for unused in open_life_files().extract_if(.., |file| file.grants.is_empty()) {
+        let _ = fs::remove_file(&unused.path);
+    }
 }
 
 impl LifeFile {
-    fn keep(&mut self, subject: LifeKey, slot: u32, deadline: BootTime) -> Result<()> {
-        // This fails while a cleaner is in the directory, which must not block a grant. The next call retries.
-        self.is_root_locked = self.is_root_locked || self.root.try_lock_shared().is_ok();
-        let kept = Kept { slot, until: millisecond(deadline) };
-        let before = self.grants.get(&subject).copied();
-        if before == Some(kept) {
+    fn create(directory: &impl LifeDirectory) -> Result<Self> {
+        let root = directory.root()?;
+        let NewLifeFile { name, path, file } = directory.create_life_file()?;
+        let deadlines = Deadlines::new(file);
+        Ok(Self { deadlines, path, name, root, is_root_locked: false, next_slot: 0, grants: HashMap::new() })
+    }
+
+    fn set_deadline(&mut self, key: LifeKey, slot: u32, deadline: BootTime) -> Result<()> {
+        if !self.is_root_locked {
+            // This fails while a cleaner is in the directory, which must not block a grant. The next call retries.
+            self.is_root_locked = self.root.try_lock_shared().is_ok();
+        }
+
+        let new = SlotDeadline { slot, millis: to_millis(deadline) };
+        let previous = self.grants.get(&key).copied();
+        if previous == Some(new) {
             return Ok(());
         }
-        let failed = |error| failed("store a deadline in", &self.path, error);
-        self.deadlines.add(kept).map_err(failed)?;
-        self.grants.insert(subject, kept);
-        // Not earlier, so that the grant has a deadline at every moment.
-        before.map_or(Ok(()), |before| self.deadlines.remove(before).map_err(failed))
+
+        // Add the new deadline before removing the previous one, so that the grant has a deadline at every moment.
+        let store_error = |error| io_error("store a deadline in", &self.path, error);
+        self.deadlines.add(new).map_err(store_error)?;
+        self.grants.insert(key, new);
+        if let Some(previous) = previous {
+            self.deadlines.remove(previous).map_err(store_error)?;
+        }
+        Ok(())
     }
 
-    fn end(&mut self, subject: LifeKey) -> bool {
-        self.grants.remove(&subject).is_some_and(|kept| self.deadlines.remove(kept).is_ok())
+    fn remove_deadline(&mut self, key: LifeKey) -> bool {
+        let Some(published) = self.grants.remove(&key) else { return false };
+        self.deadlines.remove(published).is_ok()
     }
 }
 
-impl HolderLife {
-    /// Until when the grant lasts; `None` when its processes are gone, or have given it back.
+impl LifeSlot {
+    /// Reads this slot's deadline in `file`. Returns `None` if it was removed, or the grant's processes have exited.
     pub(crate) fn deadline(&self, file: &File, path: &Path) -> Result<Option<BootTime>> {
-        let until = read_deadline(file, self.slot).map_err(|error| failed("read a deadline in", path, error))?;
-        Ok(until.map(|until| BootTime::from_boot(Duration::from_millis(until.try_into().unwrap_or_default()))))
+        let millis = read_deadline(file, self.slot).map_err(|error| io_error("read a deadline in", path, error))?;
+        Ok(millis.map(|millis| BootTime::from_boot(Duration::from_millis(millis.try_into().unwrap_or_default()))))
     }
 }
 
-/// The millisecond in which `deadline` is over. To others a grant may look longer than it is, but never shorter.
-fn millisecond(deadline: BootTime) -> i64 {
-    let until = deadline.since_boot().as_nanos().div_ceil(1_000_000);
-    i64::try_from(until).unwrap_or(i64::MAX).min(LAST_MILLISECOND)
+/// Rounds up, so that other clients may overestimate a grant's duration, but never underestimate it.
+fn to_millis(deadline: BootTime) -> i64 {
+    let millis = deadline.since_boot().as_nanos().div_ceil(1_000_000);
+    i64::try_from(millis).unwrap_or(i64::MAX).min(LAST_MILLISECOND)
 }
 
 /// The form that is used in a record.
-impl fmt::Display for HolderLife {
+impl fmt::Display for LifeSlot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.file, self.slot)
     }
 }
 
-impl FromStr for HolderLife {
-    type Err = ();
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct InvalidLifeSlot;
 
-    fn from_str(text: &str) -> Result<Self, ()> {
-        let (file, slot) = text.split_once(' ').ok_or(())?;
-        // It must not lead out of the directory of life files.
+impl FromStr for LifeSlot {
+    type Err = InvalidLifeSlot;
+
+    fn from_str(text: &str) -> Result<Self, InvalidLifeSlot> {
+        let (file, slot) = text.split_once(' ').ok_or(InvalidLifeSlot)?;
+        // The name must not refer to a file outside the directory of life files.
         if file.is_empty() || file.starts_with('.') || file.contains('/') {
-            return Err(());
+            return Err(InvalidLifeSlot);
         }
-        let slot = slot.parse().ok().filter(|slot| *slot < SLOTS).ok_or(())?;
-        Ok(Self { file: file.to_owned(), slot })
+        match slot.parse() {
+            Ok(slot) if slot < SLOTS => Ok(Self { file: file.to_owned(), slot }),
+            _ => Err(InvalidLifeSlot),
+        }
     }
 }
 
@@ -230,23 +264,25 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let config = FileConfig::new(directory.path());
         let root = Root::open_or_create(&config).unwrap();
-        let pipes = Temporaries::open(&root).unwrap();
-        let deadline = |life: &HolderLife| life.deadline(&pipes.other_end(&life.file)?, directory.path()).unwrap();
-        let [one, other] = [(); 2].map(|()| Subject::Grant(OwnerId::random()).within(directory.path()));
-        let first = begin(&pipes, one, at(5000)).unwrap();
-        let second = begin(&pipes, other, at(1)).unwrap();
+        let temporaries = Temporaries::open(&root).unwrap();
+        let deadline =
+            |life: &LifeSlot| life.deadline(&temporaries.open_for_probe(&life.file)?, directory.path()).unwrap();
+        let one = Subject::Grant(OwnerId::random()).within(directory.path());
+        let other = Subject::Grant(OwnerId::random()).within(directory.path());
+        let first = publish_deadline(&temporaries, one, at(5000)).unwrap();
+        let second = publish_deadline(&temporaries, other, at(1)).unwrap();
         assert_eq!((deadline(&first), deadline(&second)), (Some(at(5000)), Some(at(1))));
-        // Also the next millisecond, whose byte is the next one.
+        // On Linux, 5001 locks the byte next to that of 5000.
         for later in [5000, 5001, 9000] {
-            assert!(prolong(one, at(later)).unwrap());
+            assert!(extend_deadline(one, at(later)).unwrap());
             assert_eq!(deadline(&first), Some(at(later)));
         }
-        // Another try of the same claim, in the same millisecond.
-        let again = begin(&pipes, one, at(9000)).unwrap();
+        // Another attempt of the same claim, in the same millisecond.
+        let again = publish_deadline(&temporaries, one, at(9000)).unwrap();
         assert_eq!((deadline(&first), deadline(&again)), (None, Some(at(9000))));
-        assert!(end(one) && !end(one) && !prolong(one, at(1)).unwrap());
+        assert!(remove_deadline(one) && !remove_deadline(one) && !extend_deadline(one, at(1)).unwrap());
         assert_eq!((deadline(&again), deadline(&second)), (None, Some(at(1))));
-        assert!(end(other));
+        assert!(remove_deadline(other));
     }
 
     #[test]
@@ -254,14 +290,17 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let config = FileConfig::new(directory.path());
         let root = Root::open_or_create(&config).unwrap();
-        let pipes = Temporaries::open(&root).unwrap();
+        let temporaries = Temporaries::open(&root).unwrap();
         let subject = Subject::Grant(OwnerId::random()).within(directory.path());
-        let first = begin(&pipes, subject, at(1000)).unwrap();
-        known().iter_mut().find(|life| life.name == first.file).unwrap().next = SLOTS;
-        let second = begin(&pipes, subject, at(1000)).unwrap();
-        assert!(second.file != first.file && prolong(subject, at(2000)).unwrap());
-        assert_eq!(second.deadline(&pipes.other_end(&second.file).unwrap(), directory.path()).unwrap(), Some(at(2000)));
-        assert!(end(subject));
+        let first = publish_deadline(&temporaries, subject, at(1000)).unwrap();
+        open_life_files().iter_mut().find(|life| life.name == first.file).unwrap().next_slot = SLOTS;
+        let second = publish_deadline(&temporaries, subject, at(1000)).unwrap();
+        assert!(second.file != first.file && extend_deadline(subject, at(2000)).unwrap());
+        assert_eq!(
+            second.deadline(&temporaries.open_for_probe(&second.file).unwrap(), directory.path()).unwrap(),
+            Some(at(2000))
+        );
+        assert!(remove_deadline(subject));
     }
 
     #[test]
@@ -269,40 +308,40 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let config = FileConfig::new(directory.path());
         let root = Root::open_or_create(&config).unwrap();
-        let pipes = Temporaries::open(&root).unwrap();
-        let grants = Vec::from_iter((1..10_000).map(|millis| {
+        let temporaries = Temporaries::open(&root).unwrap();
+        let mut grants = Vec::new();
+        for millis in 1..10_000 {
             let subject = Subject::Grant(OwnerId::random()).within(directory.path());
-            let life = begin(&pipes, subject, at(millis)).unwrap();
-            let has_ended = millis % 4 != 0 && end(subject);
-            (life, (!has_ended).then(|| at(millis)))
-        }));
+            let life = publish_deadline(&temporaries, subject, at(millis)).unwrap();
+            let has_ended = if millis % 4 == 0 { false } else { remove_deadline(subject) };
+            let expected = if has_ended { None } else { Some(at(millis)) };
+            grants.push((life, expected));
+        }
         for (life, expected) in grants {
-            let file = pipes.other_end(&life.file);
+            let file = temporaries.open_for_probe(&life.file);
             assert_eq!(file.and_then(|file| life.deadline(&file, directory.path()).unwrap()), expected);
         }
     }
 
     #[test]
     fn a_deadline_is_rounded_up_and_the_last_one_is_far_away() {
-        assert_eq!(
-            [Duration::ZERO, Duration::from_nanos(1_000_001)].map(|at| millisecond(BootTime::from_boot(at))),
-            [0, 2]
-        );
-        assert_eq!(millisecond(BootTime::from_boot(Duration::MAX)), LAST_MILLISECOND);
+        assert_eq!(to_millis(BootTime::from_boot(Duration::ZERO)), 0);
+        assert_eq!(to_millis(BootTime::from_boot(Duration::from_nanos(1_000_001))), 2);
+        assert_eq!(to_millis(BootTime::from_boot(Duration::MAX)), LAST_MILLISECOND);
     }
 
     #[test]
     fn a_record_leads_to_no_other_file() {
-        let life: HolderLife = "boot.1.2 7".parse().unwrap();
+        let life: LifeSlot = "boot.1.2 7".parse().unwrap();
         assert_eq!(life.to_string().parse(), Ok(life));
         for text in ["", "7", " 7", "file", "file x", "../file 7", "a/b 7", ". 7", &format!("file {SLOTS}")] {
-            assert!(text.parse::<HolderLife>().is_err(), "{text:?}");
+            assert!(text.parse::<LifeSlot>().is_err(), "{text:?}");
         }
     }
 
     #[test]
     fn a_fork_can_lock_although_the_life_files_were_in_use() {
-        crate::in_a_fork::check("the_life_files_were_in_use", known, || {
+        crate::in_a_fork::check("the_life_files_were_in_use", open_life_files, || {
             let directory = tempfile::tempdir().unwrap();
             let backend = crate::FileBackend::new(crate::FileConfig::new(directory.path()));
             lock_core::LockClient::new(backend).lock("a").acquire_blocking().unwrap().finish_blocking().unwrap();

@@ -1,7 +1,7 @@
 //! The offset of the boot-time clock in a time namespace.
 //!
-//! A record has no room for it that release 064b90e would accept, so a process appends it to the names of its
-//! temporary files, including its life file.
+//! Release 064b90e rejects a record with an additional line. So a process publishes its offset at the end of the names
+//! of its temporary files, including its life file.
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
@@ -16,7 +16,9 @@ const MARKER: &str = ".offset";
 
 /// How far a clock is ahead of the one in the initial time namespace, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TimeOffset(i64);
+pub(crate) struct TimeOffset {
+    nanos: i64,
+}
 
 impl TimeOffset {
     /// Returns the offset of this process, whose clock is `here`, if the kernel reports it.
@@ -25,30 +27,35 @@ impl TimeOffset {
         if here.is_initial() { Some(Self::default()) } else { *OFFSET }
     }
 
-    /// Returns the offset of a holder, unless it is of a release that does not publish it.
+    /// Returns the offset of a holder, or `None` if it runs an earlier release that does not publish one.
     pub(crate) fn of_holder(clock: &ClockId, life_file: &str) -> Option<Self> {
         if clock.is_initial() { Some(Self::default()) } else { Self::in_name(life_file) }
     }
 
     /// Reads a [`suffix`](Self::suffix).
     pub(crate) fn in_name(name: &str) -> Option<Self> {
-        name.rsplit_once(MARKER)?.1.parse().ok().map(Self)
+        let (_, nanos) = name.rsplit_once(MARKER)?;
+        Some(Self { nanos: nanos.parse().ok()? })
     }
 
     /// Returns the offset as the end of a file name.
     pub(crate) fn suffix(self) -> String {
-        format!("{MARKER}{}", self.0)
+        format!("{MARKER}{}", self.nanos)
     }
 
     /// Converts a time on the clock with this offset to the clock with offset `to`.
     pub(crate) fn convert(self, time: BootTime, to: Self) -> BootTime {
-        let distance = Duration::from_nanos(self.0.abs_diff(to.0));
-        if to.0 >= self.0 { time + distance } else { BootTime::from_boot(time.since_boot().saturating_sub(distance)) }
+        let distance = Duration::from_nanos(self.nanos.abs_diff(to.nanos));
+        if to.nanos >= self.nanos {
+            time + distance
+        } else {
+            BootTime::from_boot(time.since_boot().saturating_sub(distance))
+        }
     }
 }
 
 fn read() -> Option<TimeOffset> {
-    // The file describes the namespace of future children, which differs after `unshare`.
+    // `timens_offsets` describes the namespace of future children, which differs after `unshare`.
     let inode = |name: &str| fs::metadata(format!("/proc/self/ns/{name}")).ok().map(|namespace| namespace.ino());
     if inode("time")? != inode("time_for_children")? {
         return None;
@@ -56,6 +63,9 @@ fn read() -> Option<TimeOffset> {
     let offsets = fs::read_to_string("/proc/self/timens_offsets").ok()?;
     // The first kernels with time namespaces name the clock by its number.
     let line = offsets.lines().find_map(|line| line.strip_prefix("boottime ").or_else(|| line.strip_prefix("7 ")))?;
-    let mut numbers = line.split_whitespace().map(|number| number.parse::<i64>().ok());
-    numbers.next()??.checked_mul(1_000_000_000)?.checked_add(numbers.next()??).map(TimeOffset)
+    let mut fields = line.split_whitespace();
+    let seconds: i64 = fields.next()?.parse().ok()?;
+    let subsec_nanos: i64 = fields.next()?.parse().ok()?;
+    let nanos = seconds.checked_mul(1_000_000_000)?.checked_add(subsec_nanos)?;
+    Some(TimeOffset { nanos })
 }

@@ -11,9 +11,9 @@ use lock_core::Finding;
 use nix::fcntl::{FcntlArg, OFlag, fcntl, openat};
 use nix::libc::{self, c_int, flock};
 use nix::sys::stat::Mode;
-use nix::unistd::{fsync, mkfifoat};
+use nix::unistd::mkfifoat;
 
-use super::types::{Kept, LAST_MILLISECOND, Layout};
+use super::types::{LAST_MILLISECOND, Layout, SlotDeadline};
 
 pub(crate) const LAYOUT: Layout = Layout::Native;
 
@@ -27,15 +27,11 @@ pub(crate) const FOLDS_CASE: bool = false;
 pub(crate) const LISTS_ATOMICALLY: bool = true;
 
 /// How many bytes a slot has: one for each millisecond.
-const BYTES: i64 = LAST_MILLISECOND + 1;
+const BYTES_PER_SLOT: i64 = LAST_MILLISECOND + 1;
 
 /// Returns the platform's limitations, for the preflight checks.
 pub(crate) fn findings() -> Vec<Finding> {
     Vec::new()
-}
-
-pub(crate) fn sync_directory(directory: impl AsFd) -> io::Result<()> {
-    Ok(fsync(directory)?)
 }
 
 /// Creates a file that [is in use](is_in_use) until all copies of the returned descriptor are closed.
@@ -47,16 +43,20 @@ pub(crate) fn create_in_use(directory: impl AsFd, name: &str, flags: OFlag, mode
 
 /// Returns whether the descriptor of the file's creator is still open. `file` must be non-blocking and read-only.
 pub(crate) fn is_in_use(mut file: &File) -> bool {
+    // Reading an empty FIFO would block while it has a writer, and returns end of file otherwise.
     file.read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
 }
 
 /// Returns the deadline in `slot` of a life file, or `None` if the grant has ended or its processes have exited.
 pub(crate) fn read_deadline(file: &File, slot: u32) -> io::Result<Option<i64>> {
-    let first = i64::from(slot) * BYTES;
+    let first = i64::from(slot) * BYTES_PER_SLOT;
     // In a shared directory, other users can set read locks. A query for a read lock ignores those.
-    let mut found = range(libc::F_RDLCK, first, BYTES);
+    let mut found = range(libc::F_RDLCK, first, BYTES_PER_SLOT);
     fcntl(file, FcntlArg::F_OFD_GETLK(&mut found))?;
-    Ok((c_int::from(found.l_type) != libc::F_UNLCK).then(|| found.l_start - first))
+    if c_int::from(found.l_type) == libc::F_UNLCK {
+        return Ok(None);
+    }
+    Ok(Some(found.l_start - first))
 }
 
 /// A life file, as its creator writes it.
@@ -76,16 +76,17 @@ impl Deadlines {
     }
 
     /// Publishes a deadline. Until the slot's previous one is removed, other clients may read either.
-    pub(crate) fn add(&mut self, kept: Kept) -> io::Result<()> {
-        self.set(libc::F_WRLCK, kept)
+    pub(crate) fn add(&mut self, deadline: SlotDeadline) -> io::Result<()> {
+        self.set(libc::F_WRLCK, deadline)
     }
 
-    pub(crate) fn remove(&mut self, kept: Kept) -> io::Result<()> {
-        self.set(libc::F_UNLCK, kept)
+    pub(crate) fn remove(&mut self, deadline: SlotDeadline) -> io::Result<()> {
+        self.set(libc::F_UNLCK, deadline)
     }
 
-    fn set(&self, kind: c_int, Kept { slot, until }: Kept) -> io::Result<()> {
-        fcntl(&self.file, FcntlArg::F_OFD_SETLK(&range(kind, i64::from(slot) * BYTES + until, 1)))?;
+    fn set(&self, kind: c_int, SlotDeadline { slot, millis }: SlotDeadline) -> io::Result<()> {
+        let offset = i64::from(slot) * BYTES_PER_SLOT + millis;
+        fcntl(&self.file, FcntlArg::F_OFD_SETLK(&range(kind, offset, 1)))?;
         Ok(())
     }
 }

@@ -6,14 +6,14 @@ use nix::sys::statfs::{self as fs, FsType, Statfs};
 use super::types::FileSystem;
 
 /// The directories in which systems delete old files by default.
-pub(crate) const CLEANED: &[&str] = &["/tmp", "/var/tmp"];
+pub(crate) const CLEANED_DIRECTORIES: &[&str] = &["/tmp", "/var/tmp"];
 
-/// File systems that several hosts write, whose boot-time clocks differ, and of which most promise less of links and
-/// renames; and those whose files are not files. What FUSE shows may be either.
+/// File systems that are shared between hosts or do not store regular files. FUSE can be either. Hosts have different
+/// boot-time clocks, and most network file systems give weaker guarantees for links and renames.
 ///
-/// A type that is missing here is assumed to be local: a list of the good ones would refuse every new type. Overlay
-/// file systems, which containers have, are good: their upper layer is written by one host.
-const UNFIT: &[(FsType, &str)] = &[
+/// A type that is missing here is accepted, because an allowlist would refuse every new type. The overlay file systems
+/// of containers are safe: only one host writes their upper layer.
+const UNSUPPORTED: &[(FsType, &str)] = &[
     (fs::AFS_SUPER_MAGIC, "AFS"),
     (fs::AUTOFS_SUPER_MAGIC, "autofs"),
     (fs::BPF_FS_MAGIC, "bpf"),
@@ -48,7 +48,7 @@ const UNFIT: &[(FsType, &str)] = &[
 
 const RAMFS_MAGIC: FsType = FsType(0x8584_58f6);
 
-/// File systems that only one machine can have mounted for writing. Unlike a type that is merely not [`UNFIT`], these
+/// File systems that only one machine can have mounted for writing. Unlike the other accepted types, these
 /// cannot hold the record of another running machine.
 const LOCAL: &[FsType] = &[
     fs::BTRFS_SUPER_MAGIC,
@@ -64,7 +64,7 @@ const LOCAL: &[FsType] = &[
     FsType(0x2fc1_2fc1),
 ];
 
-/// Returns the kernel's random ID for this boot. An error starts with where it was read.
+/// Returns the kernel's random ID for this boot. An error message starts with the path that was read.
 pub(crate) fn boot_id() -> io::Result<String> {
     const PATH: &str = "/proc/sys/kernel/random/boot_id";
     std::fs::read_to_string(PATH).map_err(|error| io::Error::other(format!("{PATH}: {error}; mount /proc")))
@@ -76,7 +76,7 @@ pub(crate) fn file_system(found: &Statfs) -> Result<FileSystem, &str> {
 }
 
 fn classify(magic: FsType) -> Result<FileSystem, &'static str> {
-    if let Some((_, name)) = UNFIT.iter().find(|(unfit, _)| *unfit == magic) {
+    if let Some((_, name)) = UNSUPPORTED.iter().find(|(unsupported, _)| *unsupported == magic) {
         return Err(name);
     }
     Ok(FileSystem { is_local: LOCAL.contains(&magic), is_volatile: [fs::TMPFS_MAGIC, RAMFS_MAGIC].contains(&magic) })

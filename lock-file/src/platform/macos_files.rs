@@ -1,10 +1,11 @@
-//! Files on macOS, which cannot lock a FIFO. `native.rs` documents the interface.
+//! Files on macOS, which cannot lock a FIFO. `linux_files.rs` documents the interface.
 //!
 //! A life file is a regular file under an exclusive `flock`, which ends when the last process closes the file. Other
 //! clients probe it with a shared one. Each grant has a cell with its slot, its deadline and a checksum. Cells are
 //! reused and slots are not, so a cell with another slot means that the grant has ended.
 use std::collections::HashMap;
 use std::fs::{File, TryLockError};
+use std::ops::Range;
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileExt;
 use std::{io, thread};
@@ -14,7 +15,7 @@ use nix::fcntl::{OFlag, openat};
 use nix::sys::stat::Mode;
 use sha2::{Digest, Sha256};
 
-use super::types::{Kept, Layout};
+use super::types::{Layout, SlotDeadline};
 
 pub(crate) const LAYOUT: Layout = Layout::Portable;
 
@@ -31,11 +32,15 @@ const CELLS: u32 = 4096;
 /// The slot, the deadline and the checksum. The size divides a page, so a cell is written completely or not at all.
 type Cell = [u8; 16];
 
-/// No grant has this slot.
-const ENDED: Kept = Kept { slot: u32::MAX, until: 0 };
+const SLOT_BYTES: Range<usize> = 0..4;
+const DEADLINE_BYTES: Range<usize> = 4..12;
+const CHECKSUM_BYTES: Range<usize> = 12..16;
+
+/// The content of a cell whose grant has ended. No grant has this slot.
+const ENDED: SlotDeadline = SlotDeadline { slot: u32::MAX, millis: 0 };
 
 /// How often a cell is read while its checksum does not match. A read can overlap a write.
-const READS: usize = 100;
+const MAX_READS: usize = 100;
 
 pub(crate) fn findings() -> Vec<Finding> {
     vec![Finding::note(
@@ -44,11 +49,6 @@ pub(crate) fn findings() -> Vec<Finding> {
         "a full disk can end any lease; after a power cut, fencing tokens increase only if the drive honors \
          F_FULLFSYNC; shared=true is refused, and access control lists are not checked",
     )]
-}
-
-pub(crate) fn sync_directory(directory: impl AsFd) -> io::Result<()> {
-    // On macOS, the standard library uses F_FULLFSYNC. A plain fsync leaves the data in the drive's cache.
-    File::from(directory.as_fd().try_clone_to_owned()?).sync_all()
 }
 
 pub(crate) fn create_in_use(directory: impl AsFd, name: &str, flags: OFlag, mode: Mode) -> io::Result<File> {
@@ -67,11 +67,11 @@ pub(crate) fn read_deadline(file: &File, slot: u32) -> io::Result<Option<i64>> {
         Err(TryLockError::WouldBlock) => {}
         Err(TryLockError::Error(error)) => return Err(error),
     }
-    for _ in 0..READS {
+    for _ in 0..MAX_READS {
         let mut cell = Cell::default();
         file.read_exact_at(&mut cell, offset(slot))?;
-        if let Some(kept) = decode(cell) {
-            return Ok((kept.slot == slot).then_some(kept.until));
+        if let Some(deadline) = decode(cell) {
+            return Ok(if deadline.slot == slot { Some(deadline.millis) } else { None });
         }
         thread::yield_now();
     }
@@ -82,7 +82,7 @@ pub(crate) fn read_deadline(file: &File, slot: u32) -> io::Result<Option<i64>> {
 pub(crate) struct Deadlines {
     pub(crate) file: File,
     /// The cells that are in use, by offset.
-    cells: HashMap<u64, Kept>,
+    cells: HashMap<u64, SlotDeadline>,
 }
 
 impl Deadlines {
@@ -98,19 +98,19 @@ impl Deadlines {
         (first..first + CELLS).find(|slot| !self.cells.contains_key(&offset(*slot)))
     }
 
-    pub(crate) fn add(&mut self, kept: Kept) -> io::Result<()> {
-        self.file.write_all_at(&encode(kept), offset(kept.slot))?;
-        self.cells.insert(offset(kept.slot), kept);
+    pub(crate) fn add(&mut self, deadline: SlotDeadline) -> io::Result<()> {
+        self.file.write_all_at(&encode(deadline), offset(deadline.slot))?;
+        self.cells.insert(offset(deadline.slot), deadline);
         Ok(())
     }
 
-    pub(crate) fn remove(&mut self, kept: Kept) -> io::Result<()> {
-        // An extension has already replaced it.
-        if self.cells.get(&offset(kept.slot)) != Some(&kept) {
+    pub(crate) fn remove(&mut self, deadline: SlotDeadline) -> io::Result<()> {
+        // An extension has already overwritten the cell.
+        if self.cells.get(&offset(deadline.slot)) != Some(&deadline) {
             return Ok(());
         }
-        self.cells.remove(&offset(kept.slot));
-        self.file.write_all_at(&encode(ENDED), offset(kept.slot))
+        self.cells.remove(&offset(deadline.slot));
+        self.file.write_all_at(&encode(ENDED), offset(deadline.slot))
     }
 }
 
@@ -118,19 +118,21 @@ fn offset(slot: u32) -> u64 {
     u64::from(slot % CELLS) * size_of::<Cell>() as u64
 }
 
-fn encode(Kept { slot, until }: Kept) -> Cell {
+fn encode(SlotDeadline { slot, millis }: SlotDeadline) -> Cell {
     let mut cell = Cell::default();
-    cell[..4].copy_from_slice(&slot.to_be_bytes());
-    cell[4..12].copy_from_slice(&until.to_be_bytes());
-    let checksum = Sha256::digest(&cell[..12]);
-    cell[12..].copy_from_slice(&checksum[..4]);
+    cell[SLOT_BYTES].copy_from_slice(&slot.to_be_bytes());
+    cell[DEADLINE_BYTES].copy_from_slice(&millis.to_be_bytes());
+    let checksum = Sha256::digest(&cell[..CHECKSUM_BYTES.start]);
+    cell[CHECKSUM_BYTES].copy_from_slice(&checksum[..CHECKSUM_BYTES.len()]);
     cell
 }
 
-fn decode(cell: Cell) -> Option<Kept> {
-    let (slot, rest) = cell.split_first_chunk()?;
-    let kept = Kept { slot: u32::from_be_bytes(*slot), until: i64::from_be_bytes(*rest.first_chunk()?) };
-    (encode(kept) == cell).then_some(kept)
+/// Returns `None` if the checksum does not match.
+fn decode(cell: Cell) -> Option<SlotDeadline> {
+    let slot = u32::from_be_bytes(cell[SLOT_BYTES].try_into().ok()?);
+    let millis = i64::from_be_bytes(cell[DEADLINE_BYTES].try_into().ok()?);
+    let deadline = SlotDeadline { slot, millis };
+    if encode(deadline) == cell { Some(deadline) } else { None }
 }
 
 #[cfg(test)]
@@ -147,7 +149,7 @@ mod tests {
     #[test]
     fn the_stored_format_does_not_change() {
         let (mut deadlines, reader) = life_file();
-        deadlines.add(Kept { slot: 4098, until: 0x0102_0304_0506 }).unwrap();
+        deadlines.add(SlotDeadline { slot: 4098, millis: 0x0102_0304_0506 }).unwrap();
         let mut cell = Cell::default();
         reader.read_exact_at(&mut cell, 32).unwrap();
         assert_eq!(u128::from_be_bytes(cell), 0x0000_1002_0000_0102_0304_0506_07b0_0e1f);
@@ -156,12 +158,12 @@ mod tests {
     #[test]
     fn a_cell_is_reused_only_after_its_grant_has_ended_and_does_not_revive_it() {
         let (mut deadlines, reader) = life_file();
-        let first = Kept { slot: 0, until: 5 };
+        let first = SlotDeadline { slot: 0, millis: 5 };
         deadlines.add(first).unwrap();
         assert_eq!(deadlines.vacant_slot(CELLS), Some(CELLS + 1));
         deadlines.remove(first).unwrap();
         assert_eq!(deadlines.vacant_slot(CELLS), Some(CELLS));
-        deadlines.add(Kept { slot: CELLS, until: 7 }).unwrap();
+        deadlines.add(SlotDeadline { slot: CELLS, millis: 7 }).unwrap();
         assert_eq!([0, CELLS].map(|slot| read_deadline(&reader, slot).unwrap()), [None, Some(7)]);
     }
 
@@ -170,7 +172,7 @@ mod tests {
         let (deadlines, reader) = life_file();
         assert!(read_deadline(&reader, 0).is_err());
         for byte in 0..size_of::<Cell>() {
-            let mut cell = encode(Kept { slot: 0, until: 5 });
+            let mut cell = encode(SlotDeadline { slot: 0, millis: 5 });
             cell[byte] ^= 1;
             deadlines.file.write_all_at(&cell, 0).unwrap();
             assert!(read_deadline(&reader, 0).is_err(), "{byte}");

@@ -7,7 +7,7 @@ use sysctl::{Ctl, Sysctl};
 use super::types::FileSystem;
 
 /// The directories in which the system deletes old files. `$TMPDIR` is in the last.
-pub(crate) const CLEANED: &[&str] = &["/tmp", "/var/tmp", "/var/folders"];
+pub(crate) const CLEANED_DIRECTORIES: &[&str] = &["/tmp", "/var/tmp", "/var/folders"];
 
 pub(crate) fn boot_id() -> io::Result<String> {
     let id = Ctl::new("kern.bootsessionuuid").and_then(|id| id.value_string());

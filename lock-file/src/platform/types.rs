@@ -6,12 +6,12 @@ pub(crate) const SLOTS: u32 = 1 << 22;
 /// The latest deadline that a life file can store: 69 years after the boot.
 pub(crate) const LAST_MILLISECOND: i64 = (1 << 41) - 1;
 
-/// A grant in a life file.
+/// The deadline of one grant in a life file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Kept {
+pub(crate) struct SlotDeadline {
     pub(crate) slot: u32,
-    /// Its deadline, in milliseconds since the boot.
-    pub(crate) until: i64,
+    /// Milliseconds since boot.
+    pub(crate) millis: i64,
 }
 
 /// A file system that is suitable for locks.
@@ -26,6 +26,8 @@ pub(crate) struct FileSystem {
 /// The format of life files and of directory names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Layout {
+    /// Used on Linux.
     Native,
+    /// Used on macOS.
     Portable,
 }

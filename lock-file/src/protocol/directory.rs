@@ -1,4 +1,4 @@
-//! The steps that the protocol is made of.
+//! The file system operations that the protocol consists of.
 
 use std::time::Duration;
 
@@ -6,12 +6,35 @@ use lock_core::{BootTime, OwnerId, Result};
 
 use super::entry_name::EntryName;
 use super::generation::Generation;
-use super::record::{Damage, Granted, Record};
-use crate::liveness::life_file::{HolderLife, Subject};
+use super::record::{Damage, Record, StoredGrant};
+use crate::liveness::life_file::{LifeSlot, Subject};
 
-/// The directory of one lock, as far as the steps need it.
+/// A record, and the open file from which it was read.
+pub(crate) struct OpenRecord<F> {
+    pub(crate) file: F,
+    pub(crate) record: Result<Record, Damage>,
+}
+
+/// The result of reading an entry.
+#[expect(clippy::large_enum_variant, reason = "nearly every entry is valid")]
+pub(crate) enum StoredEntry {
+    Missing,
+    Damaged,
+    Valid(Record),
+}
+
+/// Which directories to sync.
+#[derive(Clone, Copy)]
+pub(crate) enum SyncScope {
+    /// The lock's directory, which makes the names of its records durable.
+    Directory,
+    /// Also its parent, which makes the name of the lock's directory durable.
+    DirectoryAndParent,
+}
+
+/// The directory of one lock: on disk, or in memory for the interleaving tests.
 pub(crate) trait Directory {
-    /// An opened record. While it is open, no other file is given its inode number.
+    /// The open file of a record. While it is open, no other file gets its inode number.
     type File;
 
     /// Returns whether the file system is known to belong to this machine alone.
@@ -19,61 +42,60 @@ pub(crate) trait Directory {
         false
     }
 
-    /// The generations that are there, in order.
+    /// Returns the generations that have a record, in ascending order.
     async fn list(&self) -> Result<Vec<Generation>>;
 
-    /// The time on the clock that all records refer to.
+    /// Reads the clock that all records refer to.
     async fn now(&self) -> BootTime;
 
-    /// Reads a record. `None` if it is gone.
-    async fn open(&self, generation: Generation) -> Result<Option<(Self::File, Result<Record, Damage>)>>;
+    /// Reads a record, or returns `None` if it was removed.
+    async fn open(&self, generation: Generation) -> Result<Option<OpenRecord<Self::File>>>;
 
-    /// Puts a complete record under its name, unless the name is taken.
+    /// Atomically stores a record under the name of its generation. Returns `false` if the name is taken.
     async fn link(&self, record: &Record) -> Result<bool>;
 
-    /// Lets the kernel know that this process has a grant until `deadline`.
-    async fn begin(&self, subject: Subject, deadline: BootTime) -> Result<HolderLife>;
+    /// Publishes in this process's life file that `subject` lasts until `deadline`.
+    async fn publish_deadline(&self, subject: Subject, deadline: BootTime) -> Result<LifeSlot>;
 
-    /// Lets a grant of this process last until `deadline`; false when the kernel knows of none.
-    async fn prolong(&self, subject: Subject, deadline: BootTime) -> Result<bool>;
+    /// Moves the published deadline of `subject`. Returns `false` if this process has published none.
+    async fn extend_deadline(&self, subject: Subject, deadline: BootTime) -> Result<bool>;
 
-    /// Ends what [`begin`](Self::begin) has started.
-    async fn end(&self, subject: Subject);
+    /// Removes the published deadline of `subject`, which ends the grant or intent.
+    async fn remove_deadline(&self, subject: Subject);
 
-    /// Until when a grant lasts; `None` when its processes are gone.
-    async fn deadline(&self, grant: &Granted) -> Result<Option<BootTime>>;
+    /// Returns the current deadline of a grant, or `None` if it was removed or its processes have exited.
+    async fn read_deadline(&self, grant: &StoredGrant) -> Result<Option<BootTime>>;
 
-    /// Whether the name of this generation still leads to `file`.
-    async fn leads_to(&self, generation: Generation, file: &Self::File) -> Result<bool>;
+    /// Returns whether the name of this generation still refers to `file`.
+    async fn is_same_file(&self, generation: Generation, file: &Self::File) -> Result<bool>;
 
-    /// Marks the record of this generation as free if it belongs to this owner. Returns whether it did and was held.
-    async fn free(&self, generation: Generation, owner: OwnerId) -> Result<bool>;
+    /// Marks the record of this generation as free if `owner` holds it, and returns whether it did so.
+    async fn mark_free(&self, generation: Generation, owner: OwnerId) -> Result<bool>;
 
-    /// Brings the names in this directory to disk, and with `itself` the directory's own name too.
-    async fn persist(&self, itself: bool) -> Result<()>;
+    /// Syncs the directories in `scope` to disk.
+    async fn sync(&self, scope: SyncScope) -> Result<()>;
 
-    /// Brings the name of this record to disk in the same way, and notes in the record that its reservation is there.
-    /// Then the records after it need not reach the disk.
-    async fn reserve(&self, generation: Generation, itself: bool) -> Result<()>;
+    /// Syncs the directories in `scope`, and then sets [`Record::is_confirmed`] in this generation's record. Later
+    /// records within its reserved range need no sync.
+    async fn reserve_tokens(&self, generation: Generation, scope: SyncScope) -> Result<()>;
 
-    /// Removes a record that no longer counts, if possible.
+    /// Removes a superseded record, if possible.
     async fn remove(&self, generation: Generation);
 
-    /// Returns the entries in order. One that is added or removed meanwhile may be missing.
+    /// Returns the entries in order. One that is added or removed concurrently may be missing.
     async fn list_entries(&self) -> Result<Vec<EntryName>>;
 
-    /// Reads an entry, or returns `None` if it is gone.
-    async fn read_entry(&self, name: &EntryName) -> Result<Option<Result<Record, Damage>>>;
+    async fn read_entry(&self, name: &EntryName) -> Result<StoredEntry>;
 
     /// Stores a complete record as an entry for `subject`, under a name that is never used again.
     async fn add_entry(&self, subject: Subject, record: &Record) -> Result<EntryName>;
 
-    /// Sets [`Record::lasts`] in a reader's entry, to show that the reader was granted its token.
+    /// Sets [`Record::is_confirmed`] in a reader's entry, to show that the reader was granted its token.
     async fn confirm_entry(&self, name: &EntryName) -> Result<()>;
 
     /// Removes an entry, if possible.
     async fn remove_entry(&self, name: &EntryName);
 
-    /// Waits up to `limit` before a call's next round, after it has lost `round` of them to other clients.
+    /// Sleeps for up to `limit` before a retry. Round 0 is a call's first attempt, and is not delayed.
     fn back_off(&self, round: usize, limit: Duration);
 }

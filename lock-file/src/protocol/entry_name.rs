@@ -18,18 +18,22 @@ pub(crate) struct EntryName {
 
 impl EntryName {
     /// Returns `None` for a file that is not an entry.
-    pub(crate) fn of_file(name: &[u8]) -> Option<Self> {
+    pub(crate) fn from_file_name(name: &[u8]) -> Option<Self> {
         let name = str::from_utf8(name).ok()?;
         let mut parts = name.split('.');
-        let subject = match parts.next()? {
-            "reader" => Subject::Grant,
-            "writer" => Subject::Intent,
+        let role = parts.next()?;
+        let token = Generation::from_file_name(parts.next()?.as_bytes())?;
+        let owner = parts.next()?.parse().ok()?;
+        let nonce = u64::from_str_radix(parts.next()?, 16).ok()?;
+        if parts.next().is_some() {
+            return None;
+        }
+        let subject = match role {
+            "reader" => Subject::Grant(owner),
+            "writer" => Subject::Intent(owner),
             _ => return None,
         };
-        let token = Generation::of_file(parts.next()?.as_bytes())?;
-        let subject = subject(parts.next()?.parse().ok()?);
-        let nonce = u64::from_str_radix(parts.next()?, 16).ok()?;
-        parts.next().is_none().then_some(Self { token, subject, nonce })
+        Some(Self { token, subject, nonce })
     }
 
     pub(super) fn is_reader(&self) -> bool {
@@ -55,9 +59,9 @@ mod tests {
     fn a_name_is_read_back_and_other_files_are_ignored() {
         for subject in [Subject::Grant, Subject::Intent] {
             let name = EntryName { token: Generation(7), subject: subject(OwnerId::random()), nonce: 255 };
-            assert_eq!(EntryName::of_file(name.to_string().as_bytes()), Some(name));
+            assert_eq!(EntryName::from_file_name(name.to_string().as_bytes()), Some(name));
             for other in [format!("{name}.bak"), format!("x{name}"), format!("{name}~"), "reader".to_owned()] {
-                assert_eq!(EntryName::of_file(other.as_bytes()), None, "{other}");
+                assert_eq!(EntryName::from_file_name(other.as_bytes()), None, "{other}");
             }
         }
     }

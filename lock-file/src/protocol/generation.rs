@@ -4,7 +4,7 @@ use lock_core::{FencingToken, Result};
 
 /// The number of a record of one lock, and the name of its file. A grant's generation is its fencing token.
 ///
-/// Generation 0 is no grant: it is the free record that a new lock's directory begins with, so that every grant has a
+/// Generation 0 is never granted. It is the free record with which a new lock begins, so that every grant has a
 /// predecessor to be compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Generation(pub(crate) u64);
@@ -12,7 +12,7 @@ pub(crate) struct Generation(pub(crate) u64);
 /// As many digits as the largest token has, so that the files of a lock are listed in order.
 const DIGITS: usize = 16;
 
-/// How many tokens are reserved on disk at once. At most this many are skipped after a reboot.
+/// How many tokens are reserved by one sync. At most this many are skipped after a reboot.
 const RESERVED: u64 = 1000;
 
 impl Generation {
@@ -22,27 +22,41 @@ impl Generation {
         Self(self.0.saturating_add(1))
     }
 
-    /// The last token of the range that begins with this one.
+    /// Returns the last token of the reserved range that begins with this one.
     pub(crate) const fn last_reserved(self) -> Self {
         Self(self.0.saturating_add(RESERVED))
     }
 
-    /// # Errors
-    ///
-    /// Unexpected when the numbers are used up.
+    /// Returns the number of the generation.
+    pub(crate) const fn as_u64(self) -> u64 {
+        self.0
+    }
+
+    /// Returns the fencing token, or an `Unexpected` error if the tokens are exhausted.
     pub(crate) fn token(self) -> Result<FencingToken> {
         FencingToken::new(self.0)
+    }
+
+    /// Fails if this generation is not a valid fencing token.
+    pub(crate) fn check_is_token(self) -> Result<()> {
+        self.token().map(drop)
     }
 
     pub(crate) fn file_name(self) -> String {
         format!("{:0DIGITS$}", self.0)
     }
 
-    /// The generation of a file, if its name is one. Other files are not from this crate.
-    pub(crate) fn of_file(name: &[u8]) -> Option<Self> {
+    /// Parses the name of a record's file. Returns `None` for any other name.
+    pub(crate) fn from_file_name(name: &[u8]) -> Option<Self> {
         let digits = str::from_utf8(name).ok()?;
-        let is_one = digits.len() == DIGITS && digits.bytes().all(|digit| digit.is_ascii_digit());
-        digits.parse().ok().map(Self).filter(|generation| is_one && generation.0 <= FencingToken::MAX.as_u64())
+        if digits.len() != DIGITS || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
+            return None;
+        }
+        let number = digits.parse().ok()?;
+        if number > FencingToken::MAX.as_u64() {
+            return None;
+        }
+        Some(Self(number))
     }
 }
 
@@ -60,7 +74,7 @@ mod tests {
     fn file_names_are_read_back_and_sort_by_size() {
         let numbers = [0, 1, 9, 10, FencingToken::MAX.as_u64()].map(Generation);
         for generation in numbers {
-            assert_eq!(Generation::of_file(generation.file_name().as_bytes()), Some(generation));
+            assert_eq!(Generation::from_file_name(generation.file_name().as_bytes()), Some(generation));
         }
         assert!(numbers.map(Generation::file_name).is_sorted());
     }
@@ -69,8 +83,8 @@ mod tests {
     fn other_file_names_are_no_generations() {
         let too_large = (FencingToken::MAX.as_u64() + 1).to_string();
         for name in ["", ".", "..", "1", "00000000000000001", "+000000000000001", "000000000000000x", &too_large] {
-            assert_eq!(Generation::of_file(name.as_bytes()), None, "{name}");
+            assert_eq!(Generation::from_file_name(name.as_bytes()), None, "{name}");
         }
-        assert_eq!(Generation::of_file(b"\xff"), None);
+        assert_eq!(Generation::from_file_name(b"\xff"), None);
     }
 }

@@ -1,23 +1,24 @@
-//! The record that stands for all readers of a lock.
+//! The group lease: one record that holds a lock on behalf of all its readers.
 //!
-//! To a client that does not know readers, it is a grant without a `life` line, which lasts until its deadline. Such a
-//! client rejects unknown lines, so the label has the rest: `shared <first> <ended>...`.
+//! An older client without shared locks reads it as a grant without a `life` line, which lasts until its deadline. Such
+//! a client rejects unknown lines, so the other fields are in the label: `shared <first> <ended>...`.
 
 use std::iter;
 
 use lock_core::{About, BootTime};
 
 use super::generation::Generation;
-use super::record::{Granted, Record};
+use super::record::{Record, StoredGrant};
 use crate::liveness::clock_id::ClockId;
 
+/// The owner ID that marks a record as a group lease.
 const OWNER: &str = "00000000000000000000000000000000";
 
 /// How many ended tokens fit into a label.
 pub(super) const MAX_ENDED: usize = 50;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Cover {
+pub(super) struct GroupLease {
     /// The token of the group's first reader. Entries with lower tokens belong to groups that have ended.
     pub(super) first: Generation,
     /// The tokens that were force-released. In a shared directory, another user's entry cannot be removed.
@@ -28,42 +29,48 @@ pub(super) struct Cover {
     pub(super) is_exact: bool,
 }
 
-impl Cover {
+impl GroupLease {
     pub(super) fn new(first: Generation, deadline: BootTime) -> Self {
         Self { first, ended: Vec::new(), deadline, is_exact: true }
     }
 
-    /// Returns `None` unless `record` is a cover.
-    pub(super) fn of(record: &Record, now: BootTime, here: &ClockId) -> Option<Self> {
-        let grant = record.grant.as_ref().filter(|grant| grant.held && grant.life.is_none())?;
-        let label = grant.about.label.as_ref()?.strip_prefix("shared ").filter(|_| grant.owner.as_u128() == 0)?;
-        let mut tokens = label.split(' ').map(|token| token.parse().ok().map(Generation));
+    /// Returns `None` unless `record` is a group lease.
+    pub(super) fn from_record(record: &Record, now: BootTime, here: &ClockId) -> Option<Self> {
+        let grant = record.held_grant()?;
+        if grant.life.is_some() || grant.owner.as_u128() != 0 {
+            return None;
+        }
+
+        let parse_token = |text: &str| text.parse().ok().map(Generation);
+        let mut words = grant.about.label.as_ref()?.strip_prefix("shared ")?.split(' ');
+        let first = parse_token(words.next()?)?;
+        let ended = words.map(parse_token).collect::<Option<_>>()?;
+
         let is_exact = record.clock_id.boot == here.boot && record.clock_id.time_namespace == here.time_namespace;
-        Some(Self {
-            first: tokens.next()??,
-            ended: tokens.collect::<Option<_>>()?,
-            deadline: if is_exact { grant.deadline } else { now + grant.ttl },
-            is_exact,
-        })
+        let deadline = if is_exact { grant.deadline } else { now + grant.ttl };
+        Some(Self { first, ended, deadline, is_exact })
     }
 
     pub(super) fn includes(&self, token: Generation) -> bool {
         token >= self.first && !self.ended.contains(&token)
     }
 
-    /// Returns a cover that lasts at least until `deadline`.
-    pub(super) fn until(&self, deadline: BootTime) -> Self {
+    /// Returns a copy that lasts at least until `deadline`.
+    pub(super) fn extended_to(&self, deadline: BootTime) -> Self {
         Self { deadline: self.deadline.max(deadline), ..self.clone() }
     }
 
-    /// Turns a record without a grant into this cover.
-    pub(super) fn on(&self, record: Record, now: BootTime) -> Record {
+    /// Returns `record` with this lease as its grant.
+    pub(super) fn stored_in(&self, record: Record, now: BootTime) -> Record {
         let tokens = iter::once(&self.first).chain(&self.ended).map(Generation::to_string);
         let mut about = About::this_process();
         about.label = Some(format!("shared {}", Vec::from_iter(tokens).join(" ")));
         let owner = OWNER.parse().expect("it is a valid owner ID");
         let ttl = self.deadline.since(now);
-        Record { grant: Some(Granted { owner, held: true, ttl, deadline: self.deadline, life: None, about }), ..record }
+        Record {
+            grant: Some(StoredGrant { owner, held: true, ttl, deadline: self.deadline, life: None, about }),
+            ..record
+        }
     }
 }
 
@@ -80,11 +87,14 @@ mod tests {
         let at = |seconds| BootTime::from_boot(Duration::from_secs(seconds));
         let here = ClockId::here().unwrap();
         let token = Generation(FencingToken::MAX.as_u64());
-        let cover = Cover { ended: vec![token; MAX_ENDED], ..Cover::new(token, at(130)) };
+        let lease = GroupLease { ended: vec![token; MAX_ENDED], ..GroupLease::new(token, at(130)) };
         let free = Record::free(&LockName::new("a").unwrap(), Generation(1), Generation(2), here);
-        let record = Record::parse(cover.on(free, at(100)).to_text().as_bytes()).unwrap();
-        assert_eq!(Cover::of(&record, at(110), here).as_ref(), Some(&cover));
+        let record = Record::parse(lease.stored_in(free, at(100)).to_text().as_bytes()).unwrap();
+        assert_eq!(GroupLease::from_record(&record, at(110), here).as_ref(), Some(&lease));
         let elsewhere = ClockId { time_namespace: here.time_namespace + 1, ..here.clone() };
-        assert_eq!(Cover::of(&record, at(5), &elsewhere), Some(Cover { deadline: at(35), is_exact: false, ..cover }));
+        assert_eq!(
+            GroupLease::from_record(&record, at(5), &elsewhere),
+            Some(GroupLease { deadline: at(35), is_exact: false, ..lease })
+        );
     }
 }

@@ -1,56 +1,61 @@
-//! The entry with which a waiting writer blocks new readers.
+//! Write intents: the entries with which waiting writers block new readers.
 //!
-//! Mutual exclusion does not depend on it, and it expires soon, so a writer ignores errors here.
+//! Mutual exclusion does not depend on an intent, and it expires soon, so a writer ignores errors here.
 
 use std::time::Duration;
 
 use lock_core::{BootTime, Claim, Place, Result};
 
-use super::chain::Ask;
 use super::directory::Directory;
 use super::generation::Generation;
 use super::live_entries::{self, first_live};
 use super::lock_state::LiveEntry;
 use super::record::Record;
+use super::request::Request;
 use crate::liveness::clock_id::ClockId;
 use crate::liveness::life_file::Subject;
 
-/// How long an intent lasts without a request, at most. A waiter sends one at least every 2 s.
+/// The longest time that an intent lasts without being renewed. A waiter retries at least every 2 s.
 const LIFETIME: Duration = Duration::from_secs(6);
 
-/// Returns the place of a claim that may have an intent. It makes the core release the claim.
+/// Returns the queue place of a claim that may have an intent. lock-core always releases a claim that has a place.
 pub(super) fn place() -> Place {
     Place::new("intent")
 }
 
 /// Returns the intent of any waiting writer.
 pub(crate) async fn find<D: Directory>(directory: &D, now: BootTime, here: &ClockId) -> Result<Option<LiveEntry>> {
-    first_live(directory, directory.list_entries().await?.iter().filter(|name| !name.is_reader()), now, here).await
+    let entries = directory.list_entries().await?;
+    let intents = entries.iter().filter(|name| !name.is_reader());
+    first_live(directory, intents, now, here).await
 }
 
 /// Creates the claim's intent, or renews it.
-pub(super) async fn renew<D: Directory>(directory: &D, ask: &Ask<'_>) {
-    if try_renew(directory, ask).await.is_err() || (ask.released)() {
-        let _ = live_entries::end(directory, Subject::Intent(ask.claim.owner)).await;
+pub(super) async fn renew<D: Directory>(directory: &D, request: &Request<'_>) {
+    let renewal = try_renew(directory, request).await;
+    if renewal.is_err() || (request.is_released)() {
+        let _ = live_entries::end(directory, Subject::Intent(request.claim.owner)).await;
     }
 }
 
-async fn try_renew<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result<()> {
-    let Ask { claim, clock_id, .. } = *ask;
+async fn try_renew<D: Directory>(directory: &D, request: &Request<'_>) -> Result<()> {
+    let Request { claim, clock_id, .. } = *request;
     let subject = Subject::Intent(claim.owner);
     let now = directory.now().await;
     let deadline = now + claim.ttl.min(LIFETIME);
     let entries = directory.list_entries().await?;
     let own = first_live(directory, entries.iter().filter(|name| name.subject == subject), now, clock_id).await?;
     if let Some(own) = own {
-        // A reader may have removed it if it has expired meanwhile.
-        if directory.prolong(subject, deadline).await? && directory.now().await < own.deadline {
+        let is_extended = directory.extend_deadline(subject, deadline).await?;
+        // If the intent expired before it was extended, a reader may have removed its entry.
+        if is_extended && directory.now().await < own.deadline {
             return Ok(());
         }
     }
-    let life = directory.begin(subject, deadline).await?;
+
+    let life = directory.publish_deadline(subject, deadline).await?;
     let record = Record::free(&claim.name, Generation::FIRST, Generation::FIRST.next(), clock_id);
-    directory.add_entry(subject, &record.granted(claim, now, life)).await.map(drop)
+    directory.add_entry(subject, &record.with_grant(claim, now, life)).await.map(drop)
 }
 
 /// Removes the claim's intent, if it may have one.

@@ -1,32 +1,40 @@
 //! Finds the live entries of a lock, and removes the dead ones on the way.
 //!
-//! `now` must have been read before the call. An entry that has expired by then can never be extended.
+//! Callers must read `now` before the entries are read. An entry that has expired by then can never be extended.
 
 use lock_core::{BootTime, OwnerId, Result};
 
-use super::directory::Directory;
+use super::directory::{Directory, StoredEntry};
 use super::entry_name::EntryName;
-use super::group_lease::Cover;
-use super::lock_state::{Group, LiveEntry, LockState, Seen};
+use super::group_lease::GroupLease;
+use super::lock_state::{LiveEntry, LockState, ReaderGroup, Snapshot};
 use crate::liveness::clock_id::ClockId;
 use crate::liveness::life_file::Subject;
 
 enum EntryState {
     Live(Box<LiveEntry>),
     Dead,
-    /// It is damaged, or from another machine.
+    /// The entry is damaged, or from another machine.
     Unknown,
 }
 
+/// Reads an entry, and removes it if it is dead.
 async fn check<D: Directory>(directory: &D, name: &EntryName, now: BootTime, here: &ClockId) -> Result<EntryState> {
-    let Some(record) = directory.read_entry(name).await? else { return Ok(EntryState::Dead) };
-    let until = match record.as_ref().ok().and_then(|record| record.grant.as_ref()) {
-        Some(grant) => directory.deadline(grant).await?,
+    let record = match directory.read_entry(name).await? {
+        StoredEntry::Missing => return Ok(EntryState::Dead),
+        StoredEntry::Damaged => return Ok(EntryState::Unknown),
+        StoredEntry::Valid(record) => record,
+    };
+    let deadline = match &record.grant {
+        Some(grant) => directory.read_deadline(grant).await?,
         None => None,
     };
+
+    // An entry expires by the same rules as the record of a writer.
     let is_local = directory.is_local();
-    let seen = Seen { generation: name.token, now, record, until, is_local, file: (), group: None };
-    Ok(match seen.state(here) {
+    let snapshot =
+        Snapshot { generation: name.token, now, record: Ok(record), deadline, is_local, file: (), group: None };
+    Ok(match snapshot.state(here) {
         LockState::Held(record, deadline) => EntryState::Live(Box::new(LiveEntry { record: record.clone(), deadline })),
         LockState::Free(_) => {
             directory.remove_entry(name).await;
@@ -46,7 +54,7 @@ pub(super) async fn first_live<D: Directory>(
     for name in names {
         match check(directory, name, now, here).await? {
             EntryState::Live(entry) => return Ok(Some(*entry)),
-            // Torn by a crash of the machine. Only a reader's entry is needed for mutual exclusion.
+            // A machine crash can tear an intent. Removing it is safe: mutual exclusion needs only readers' entries.
             EntryState::Unknown if !name.is_reader() => directory.remove_entry(name).await,
             EntryState::Unknown | EntryState::Dead => {}
         }
@@ -54,63 +62,75 @@ pub(super) async fn first_live<D: Directory>(
     Ok(None)
 }
 
-/// Returns the value for [`Seen::group`].
+/// Returns the value for [`Snapshot::group`].
 pub(super) async fn read_group<D: Directory>(
     directory: &D,
-    seen: &Seen<D::File>,
+    snapshot: &Snapshot<D::File>,
     here: &ClockId,
-) -> Result<Option<Group>> {
-    let cover = seen.record.as_ref().ok().and_then(|record| Cover::of(record, seen.now, here));
-    let Some(cover) = cover else { return Ok(None) };
+) -> Result<Option<ReaderGroup>> {
+    let Ok(record) = &snapshot.record else { return Ok(None) };
+    let Some(lease) = GroupLease::from_record(record, snapshot.now, here) else { return Ok(None) };
     let mut entries = directory.list_entries().await?;
-    // A reader with a higher token still has to link it, and competes for that with the caller.
-    entries.retain(|name| name.token <= seen.generation);
-    let mut is_known = true;
+    // A reader with a higher token has not linked that generation yet, and competes for it with the caller.
+    entries.retain(|name| name.token <= snapshot.generation);
+
+    let mut has_unknown_member = false;
     for name in entries.iter().filter(|name| name.is_reader()) {
-        match (check(directory, name, seen.now, here).await?, cover.includes(name.token)) {
-            (EntryState::Live(first), true) => return Ok(Some(Group { cover, entries, first: Some(*first) })),
-            (EntryState::Unknown, true) => is_known = false,
-            (EntryState::Unknown, false) => directory.remove_entry(name).await,
-            (EntryState::Live(_) | EntryState::Dead, _) => {}
+        let is_member = lease.includes(name.token);
+        match check(directory, name, snapshot.now, here).await? {
+            EntryState::Live(first) if is_member => {
+                return Ok(Some(ReaderGroup { lease, entries, first: Some(*first) }));
+            }
+            EntryState::Unknown if is_member => has_unknown_member = true,
+            EntryState::Unknown => directory.remove_entry(name).await,
+            EntryState::Live(_) | EntryState::Dead => {}
         }
     }
-    Ok(is_known.then_some(Group { cover, entries, first: None }))
+    if has_unknown_member {
+        return Ok(None);
+    }
+    Ok(Some(ReaderGroup { lease, entries, first: None }))
 }
 
-impl Group {
+impl ReaderGroup {
     /// Returns the entries of the readers that hold the lock if they are live.
     pub(super) fn members(&self) -> impl Iterator<Item = &EntryName> {
-        self.entries.iter().filter(|name| name.is_reader() && self.cover.includes(name.token))
+        self.entries.iter().filter(|name| name.is_reader() && self.lease.includes(name.token))
     }
 }
 
 /// Returns the grant of the reader `owner`, if it holds the lock.
-pub(crate) async fn find<D: Directory>(
+pub(crate) async fn find_reader<D: Directory>(
     directory: &D,
-    seen: &Seen<D::File>,
+    snapshot: &Snapshot<D::File>,
     owner: OwnerId,
     here: &ClockId,
 ) -> Result<Option<LiveEntry>> {
-    let LockState::Shared(group, first) = seen.state(here) else { return Ok(None) };
+    let LockState::Shared(group, first) = snapshot.state(here) else { return Ok(None) };
     if first.record.is_granted_to(owner) {
         return Ok(Some(first.clone()));
     }
-    first_live(directory, group.members().filter(|name| name.subject == Subject::Grant(owner)), seen.now, here).await
+    let own_entries = group.members().filter(|name| name.subject == Subject::Grant(owner));
+    first_live(directory, own_entries, snapshot.now, here).await
 }
 
 /// Returns up to `limit` readers that hold the lock, in the order of their tokens.
 ///
-/// An entry that is not confirmed blocks writers too, but its token may be another reader's.
+/// Unconfirmed entries are omitted. They block writers too, but their tokens may belong to other readers.
 pub(crate) async fn holders<D: Directory>(
     directory: &D,
-    group: &Group,
+    group: &ReaderGroup,
     limit: usize,
     now: BootTime,
     here: &ClockId,
 ) -> Result<Vec<LiveEntry>> {
     let mut readers = Vec::new();
     for name in group.members() {
-        readers.extend(first_live(directory, [name], now, here).await?.filter(|reader| reader.record.lasts));
+        if let Some(reader) = first_live(directory, [name], now, here).await?
+            && reader.record.is_confirmed
+        {
+            readers.push(reader);
+        }
         if readers.len() == limit {
             break;
         }
@@ -120,7 +140,7 @@ pub(crate) async fn holders<D: Directory>(
 
 /// Ends `subject` and removes its entries. The removal comes last, since it notifies the watches.
 pub(super) async fn end<D: Directory>(directory: &D, subject: Subject) -> Result<()> {
-    directory.end(subject).await;
+    directory.remove_deadline(subject).await;
     for name in directory.list_entries().await?.iter().filter(|name| name.subject == subject) {
         directory.remove_entry(name).await;
     }

@@ -1,29 +1,33 @@
+//! Decides from a lock's highest record whether the lock is held, and until when.
+
 use lock_core::BootTime;
 
 use crate::liveness::clock_id::ClockId;
 use crate::liveness::time_offset::TimeOffset;
 use crate::protocol::entry_name::EntryName;
 use crate::protocol::generation::Generation;
-use crate::protocol::group_lease::Cover;
+use crate::protocol::group_lease::GroupLease;
 use crate::protocol::record::{Damage, Record};
 
-/// The highest record, and the moment before it was read.
-pub(crate) struct Seen<F> {
+/// The result of reading a lock's highest record.
+pub(crate) struct Snapshot<F> {
     pub(crate) generation: Generation,
+    /// The time just before the record was read.
     pub(crate) now: BootTime,
     pub(crate) record: Result<Record, Damage>,
-    /// Until when its grant lasts; `None` when there is none, or its processes are gone.
-    pub(crate) until: Option<BootTime>,
+    /// The grant's current deadline on its holder's clock. `None` if there is no grant, or its processes have exited.
+    pub(crate) deadline: Option<BootTime>,
     /// Whether the file system is known to belong to this machine alone.
     pub(crate) is_local: bool,
     pub(crate) file: F,
-    /// Set if the record is a cover, unless only its own deadline can tell whether the lock is held.
-    pub(crate) group: Option<Group>,
+    /// The readers, if the record is a group lease. Also `None` if unreadable entries leave it unknown whether a reader
+    /// is live: the record's own deadline then decides.
+    pub(crate) group: Option<ReaderGroup>,
 }
 
-/// The readers under a cover.
-pub(crate) struct Group {
-    pub(super) cover: Cover,
+/// The readers of a group lease.
+pub(crate) struct ReaderGroup {
+    pub(super) lease: GroupLease,
     pub(super) entries: Vec<EntryName>,
     /// The live reader with the lowest token.
     pub(super) first: Option<LiveEntry>,
@@ -36,50 +40,58 @@ pub(crate) struct LiveEntry {
     pub(crate) deadline: BootTime,
 }
 
-/// What the highest record means for whoever wants the lock.
+/// The state of a lock, according to its highest record.
 pub(crate) enum LockState<'a> {
-    /// The way is free.
+    /// No client holds the lock.
     Free(&'a Record),
-    /// It is held, until then.
+    /// The record's grant holds the lock until this deadline.
     Held(&'a Record, BootTime),
-    /// It is held by readers, of which this one has the lowest token.
-    Shared(&'a Group, &'a LiveEntry),
-    /// It can't be said who holds it until when.
+    /// Readers hold the lock. The entry is that of the reader with the lowest token.
+    Shared(&'a ReaderGroup, &'a LiveEntry),
+    /// The holder or its deadline cannot be determined, for this reason.
     Unknown(String),
 }
 
-impl<F> Seen<F> {
+impl<F> Snapshot<F> {
     pub(crate) fn state(&self, here: &ClockId) -> LockState<'_> {
         let record = match &self.record {
             Ok(record) => record,
             Err(damage) => return LockState::Unknown(format!("record {} {damage}", self.generation)),
         };
         if let Some(group) = &self.group {
-            return group.first.as_ref().map_or(LockState::Free(record), |first| LockState::Shared(group, first));
-        }
-        let Some(grant) = record.grant.as_ref().filter(|grant| grant.held) else { return LockState::Free(record) };
-        let clock_id = &record.clock_id;
-        // A holder that the kernel knows is of this boot, even if its container fakes the boot id.
-        let is_alive = grant.life.is_some() && self.until.is_some();
-        if clock_id.boot != here.boot && !is_alive {
-            // No process outlives the boot of its machine. Of another machine nothing is known.
-            return if clock_id.is_earlier_boot_of(here, self.is_local) {
-                LockState::Free(record)
-            } else {
-                let (there, host) = (&grant.about.host, &clock_id.host);
-                LockState::Unknown(format!("record {} is held on another machine, {there} ({host})", self.generation))
+            return match &group.first {
+                Some(first) => LockState::Shared(group, first),
+                None => LockState::Free(record),
             };
         }
-        let Some(mut deadline) = self.until else { return LockState::Free(record) };
+        let Some(grant) = record.held_grant() else { return LockState::Free(record) };
+
+        let clock_id = &record.clock_id;
+        // A holder with a deadline in this kernel is from this boot, even if its container fakes the boot ID.
+        let is_alive = grant.life.is_some() && self.deadline.is_some();
+        if clock_id.boot != here.boot && !is_alive {
+            // No process survives a reboot, but a holder on another machine may still be running.
+            if clock_id.is_earlier_boot_of(here, self.is_local) {
+                return LockState::Free(record);
+            }
+            return LockState::Unknown(format!(
+                "record {} is held on another machine, {} ({})",
+                self.generation, grant.about.host, clock_id.host
+            ));
+        }
+
+        let Some(mut deadline) = self.deadline else { return LockState::Free(record) };
         if clock_id.time_namespace != here.time_namespace {
             let Some(life) = &grant.life else {
                 return LockState::Unknown(format!("record {} is held in another time namespace", self.generation));
             };
-            deadline = match TimeOffset::of_holder(clock_id, &life.file).zip(TimeOffset::here(here)) {
-                Some((theirs, ours)) => theirs.convert(deadline, ours),
-                // The grant lasts for as long as its holder lives and does not release it.
-                None => return LockState::Held(record, self.now + grant.ttl),
+            let holder_offset = TimeOffset::of_holder(clock_id, &life.file);
+            let own_offset = TimeOffset::here(here);
+            let (Some(holder_offset), Some(own_offset)) = (holder_offset, own_offset) else {
+                // The deadline cannot be converted, so the grant lasts until its holder releases it or exits.
+                return LockState::Held(record, self.now + grant.ttl);
             };
+            deadline = holder_offset.convert(deadline, own_offset);
         }
         if self.now < deadline { LockState::Held(record, deadline) } else { LockState::Free(record) }
     }
@@ -101,16 +113,16 @@ mod tests {
         BootTime::from_boot(Duration::from_secs(seconds))
     }
 
-    /// A record of one minute, made at second 100 in that clock_id, and read at `now`.
-    fn seen(clock_id: &ClockId, now: u64) -> Seen<()> {
+    /// Returns a grant from second 100 to second 160 on the given clock, as read at `now`.
+    fn read_at(clock_id: &ClockId, now: u64) -> Snapshot<()> {
         let claim = Claim::new(LockName::new("a").unwrap(), Duration::from_secs(60));
         let record = Record::free(&claim.name, Generation(1), Generation(2), clock_id);
-        let record = record.granted(&claim, at(100), "file 1".parse().unwrap());
-        Seen {
+        let record = record.with_grant(&claim, at(100), "file 1".parse().unwrap());
+        Snapshot {
             generation: Generation(1),
             now: at(now),
             record: Ok(record),
-            until: Some(at(160)),
+            deadline: Some(at(160)),
             is_local: false,
             file: (),
             group: None,
@@ -120,27 +132,28 @@ mod tests {
     #[test]
     fn a_grant_is_held_before_its_deadline_and_free_from_then_on() {
         let here = clock_id("host", "boot", 1);
-        assert!(matches!(seen(&here, 159).state(&here), LockState::Held(_, deadline) if deadline == at(160)));
-        assert!(matches!(seen(&here, 160).state(&here), LockState::Free(_)));
+        assert!(matches!(read_at(&here, 159).state(&here), LockState::Held(_, deadline) if deadline == at(160)));
+        assert!(matches!(read_at(&here, 160).state(&here), LockState::Free(_)));
     }
 
     #[test]
     fn a_grant_of_an_earlier_boot_is_free() {
         let here = clock_id("host", "boot", 1);
-        let seen = Seen { until: None, ..seen(&clock_id("host", "earlier", 2), 1) };
-        assert!(matches!(seen.state(&here), LockState::Free(_)));
+        let snapshot = Snapshot { deadline: None, ..read_at(&clock_id("host", "earlier", 2), 1) };
+        assert!(matches!(snapshot.state(&here), LockState::Free(_)));
     }
 
     #[test]
     fn one_boot_is_one_machine_whatever_its_containers_are_called() {
         let here = clock_id("host", "boot", 1);
-        let seen = seen(&clock_id("container", "boot", 1), 120);
-        assert!(matches!(seen.state(&here), LockState::Held(..)));
+        let snapshot = read_at(&clock_id("container", "boot", 1), 120);
+        assert!(matches!(snapshot.state(&here), LockState::Held(..)));
     }
 
     #[test]
     fn a_renamed_host_is_reclaimed_only_on_a_local_file_system() {
-        let [one, other] = ["a", "b"].map(|digit| digit.repeat(32));
+        let one = "a".repeat(32);
+        let other = "b".repeat(32);
         for (there, here, is_local, is_free) in [
             ("old", "new", true, true),
             ("old", &one, true, true),
@@ -148,26 +161,29 @@ mod tests {
             ("old", "new", false, false),
             (&one, &other, true, false),
         ] {
-            let seen = Seen { until: None, is_local, ..seen(&clock_id(there, "earlier", 1), 120) };
-            let state = seen.state(&clock_id(here, "boot", 1));
+            let snapshot = Snapshot { deadline: None, is_local, ..read_at(&clock_id(there, "earlier", 1), 120) };
+            let state = snapshot.state(&clock_id(here, "boot", 1));
             assert_eq!(matches!(state, LockState::Free(_)), is_free, "{there} {here} {is_local}");
         }
     }
 
     #[test]
     fn a_live_holder_with_an_unknown_clock_offset_never_expires() {
-        let seen = seen(&clock_id("host", "boot", 2), 1_000_000);
-        assert!(matches!(seen.state(&clock_id("host", "boot", 0)), LockState::Held(..)));
+        let snapshot = read_at(&clock_id("host", "boot", 2), 1_000_000);
+        assert!(matches!(snapshot.state(&clock_id("host", "boot", 0)), LockState::Held(..)));
     }
 
     #[test]
     fn a_holder_s_deadline_is_converted_by_its_offset() {
         let here = clock_id("host", "boot", 0);
         for (offset, expected) in [("0", 160), ("30000000000", 130), ("-30000000000", 190)] {
-            let mut seen = seen(&clock_id("host", "boot", 2), 100);
+            let mut snapshot = read_at(&clock_id("host", "boot", 2), 100);
             let life = format!("file.offset{offset} 1").parse().ok();
-            seen.record.as_mut().unwrap().grant.as_mut().unwrap().life = life;
-            assert!(matches!(seen.state(&here), LockState::Held(_, deadline) if deadline == at(expected)), "{offset}");
+            snapshot.record.as_mut().unwrap().grant.as_mut().unwrap().life = life;
+            assert!(
+                matches!(snapshot.state(&here), LockState::Held(_, deadline) if deadline == at(expected)),
+                "{offset}"
+            );
         }
     }
 
@@ -175,12 +191,12 @@ mod tests {
     fn another_machine_s_or_namespace_s_grant_never_ends() {
         let here = clock_id("host", "boot", 1);
         for there in [clock_id("other", "its boot", 1), clock_id("host", "boot", 2)] {
-            let mut seen = seen(&there, 1_000_000);
+            let mut snapshot = read_at(&there, 1_000_000);
             // As in a record of the first format.
-            seen.record.as_mut().unwrap().grant.as_mut().unwrap().life = None;
-            assert!(matches!(seen.state(&here), LockState::Unknown(_)));
-            seen.record.as_mut().unwrap().grant.as_mut().unwrap().held = false;
-            assert!(matches!(seen.state(&here), LockState::Free(_)));
+            snapshot.record.as_mut().unwrap().grant.as_mut().unwrap().life = None;
+            assert!(matches!(snapshot.state(&here), LockState::Unknown(_)));
+            snapshot.record.as_mut().unwrap().grant.as_mut().unwrap().held = false;
+            assert!(matches!(snapshot.state(&here), LockState::Free(_)));
         }
     }
 
@@ -190,24 +206,26 @@ mod tests {
         for (there, is_free) in
             [(&here, true), (&clock_id("host", "boot", 2), true), (&clock_id("other", "its", 1), false)]
         {
-            let mut seen = seen(there, 120);
-            seen.until = None;
-            assert_eq!(matches!(seen.state(&here), LockState::Free(_)), is_free);
+            let mut snapshot = read_at(there, 120);
+            snapshot.deadline = None;
+            assert_eq!(matches!(snapshot.state(&here), LockState::Free(_)), is_free);
         }
     }
 
     #[test]
     fn a_damaged_record_tells_nothing() {
         let here = clock_id("host", "boot", 1);
-        let seen = Seen {
+        let snapshot = Snapshot {
             generation: Generation(1),
             now: at(0),
             record: Err(Damage::Torn("it is torn")),
-            until: None,
+            deadline: None,
             is_local: false,
             file: (),
             group: None,
         };
-        assert!(matches!(seen.state(&here), LockState::Unknown(why) if why == "record 1 is damaged: it is torn"));
+        assert!(
+            matches!(snapshot.state(&here), LockState::Unknown(reason) if reason == "record 1 is damaged: it is torn")
+        );
     }
 }

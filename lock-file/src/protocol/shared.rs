@@ -1,248 +1,241 @@
-//! The calls of a reader.
+//! Acquires, extends and releases a lock for a reader.
 //!
-//! Each reader has an entry with its own deadline in the kernel, and the highest record is their [`Cover`]. Current
-//! clients check the entries, and older ones wait for the cover's deadline.
+//! Each reader has an entry with its own deadline in the kernel, and the highest record is the readers' [`GroupLease`].
+//! Current clients check the entries, and older ones wait for the deadline of the group lease.
 //!
-//! - A reader adds its entry before it links the cover whose generation is its token. A writer that has missed the
-//!   entry competes for the same generation, so only one of them succeeds.
-//! - An extension lengthens the cover before it moves the reader's deadline, and nothing shortens a cover. So a cover
-//!   outlasts all of its readers.
-//! - A reader ends its entry before it checks for others. So of readers that leave concurrently, at least one finds
-//!   none and frees the lock.
+//! - A reader adds its entry before it links the group lease whose generation is its token. A writer that has missed
+//!   the entry competes for the same generation, so only one of them succeeds.
+//! - A reader extends the group lease before it moves its own deadline, and nothing shortens a group lease. So the
+//!   group lease outlasts all of its readers.
+//! - A reader removes its entry before it checks for other readers. So if the last readers release concurrently, at
+//!   least one of them finds no other, and frees the lock.
 
 use std::time::Duration;
 
-use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Release, Result};
+use lock_core::{Attempt, BootTime, Claim, Contention, Extension, Grant, Release, Result};
 
-use super::chain::{Ask, already_released, create, look, of_another_process, settle, skip_to, unknown};
 use super::directory::Directory;
-use super::generation::Generation;
-use super::group_lease::{Cover, MAX_ENDED};
-use super::lock_state::{Group, LiveEntry, LockState, Seen};
+use super::group_lease::GroupLease;
+use super::lock_state::{LiveEntry, LockState, Snapshot};
 use super::record::Record;
-use super::{intent, live_entries};
+use super::request::Request;
+use super::{chain, errors, intent, live_entries};
 use crate::liveness::clock_id::ClockId;
 use crate::liveness::life_file::Subject;
 
-/// How often a call starts over. Readers do not refuse each other, so a call has to outlast a crowd of them.
-const ROUNDS: usize = 32;
+/// How many attempts a call makes. Readers do not refuse each other, so a call may lose the race to many of them.
+pub(super) const MAX_ROUNDS: usize = 32;
 
-/// A reader lengthens the cover by this fraction of its TTL more than it needs. So however many readers there are, few
-/// extensions have to compete for a new cover, which also wakes all watches.
+/// A reader extends the group lease by `ttl / SLACK_DIVISOR` more than it needs. So however many readers there are, few
+/// extensions have to compete to link a new record, which also wakes all watches.
 const SLACK_DIVISOR: u32 = 10;
 
-/// The longest backoff of an acquire, and the shorter one that gives the other calls priority.
+/// The longest backoff of an acquire.
 const JOIN_BACKOFF: Duration = Duration::from_millis(250);
-const BACKOFF: Duration = Duration::from_millis(10);
 
-pub(super) async fn acquire<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result<Attempt> {
-    let Ask { claim, clock_id, released, .. } = *ask;
-    let subject = Subject::Grant(claim.owner);
-    for round in 0..ROUNDS {
+/// The longest backoff of the other calls. It is shorter to give them priority.
+pub(super) const BACKOFF: Duration = Duration::from_millis(10);
+
+pub(super) async fn acquire<D: Directory>(directory: &D, request: &Request<'_>) -> Result<Attempt> {
+    let Request { claim, clock_id, is_released, .. } = *request;
+    for round in 0..MAX_ROUNDS {
         directory.back_off(round, JOIN_BACKOFF.min(claim.ttl / 4));
-        let Some(seen) = look(directory, clock_id).await? else {
-            create(directory, ask).await?;
+        let Some(snapshot) = chain::read_confirmed(directory, clock_id).await? else {
+            chain::create(directory, request).await?;
             continue;
         };
-        let cover = match seen.state(clock_id) {
+        let lease = match snapshot.state(clock_id) {
             LockState::Held(_, deadline) => {
-                let contention = Contention::new().with_retry_after(deadline.since(seen.now));
-                return Ok(Attempt::Contended(contention.with_token(seen.generation.token()?)));
+                let contention = Contention::new().with_retry_after(deadline.since(snapshot.now));
+                return Ok(Attempt::Contended(contention.with_token(snapshot.generation.token()?)));
             }
-            LockState::Unknown(why) => return Err(unknown(&why, seen.record.as_ref().err())),
-            LockState::Shared(group, _) => Some(&group.cover),
+            LockState::Unknown(reason) => return Err(errors::unknown_holder(&reason, snapshot.record.as_ref().err())),
+            LockState::Shared(group, _) => Some(&group.lease),
             LockState::Free(_) => None,
         };
-        if let Some((cover, own)) = own_grant(directory, &seen, claim, clock_id).await? {
-            let left = own.deadline.min(cover.deadline).since(seen.now);
-            return Ok(Attempt::Granted(Grant::new(own.record.generation.token()?, left)));
+
+        if let Some(own) = own_grant(directory, &snapshot, claim, clock_id).await? {
+            let token = own.entry.record.generation.token()?;
+            return Ok(Attempt::Granted(Grant::new(token, own.remaining(snapshot.now))));
         }
-        if let Some(writer) = intent::find(directory, seen.now, clock_id).await? {
-            return Ok(Attempt::Contended(Contention::new().with_retry_after(writer.deadline.since(seen.now))));
+        if let Some(writer) = intent::find(directory, snapshot.now, clock_id).await? {
+            return Ok(Attempt::Contended(Contention::new().with_retry_after(writer.deadline.since(snapshot.now))));
         }
-        let (next, _) = successor(&seen, cover, clock_id)?;
-        let token = next.generation;
-        if let Some(higher) = skip_to(claim, token)? {
-            directory.link(&Record { next: higher, ..next }).await?;
+
+        let next_record = successor(&snapshot, lease, clock_id)?;
+        let generation = next_record.generation;
+        if let Some(higher) = chain::skip_to(claim, generation)? {
+            directory.link(&Record { next: higher, ..next_record }).await?;
             continue;
         }
-        if released() {
-            return Err(already_released());
+        if is_released() {
+            return Err(errors::already_released());
         }
-        let deadline = seen.now + claim.ttl;
-        let covered = deadline + claim.ttl / SLACK_DIVISOR;
-        let cover = cover.map_or_else(|| Cover::new(token, covered), |cover| cover.until(covered));
-        let join = async {
-            let life = directory.begin(subject, deadline).await?;
-            let entry = Record { lasts: false, ..next.granted(claim, seen.now, life) };
-            let entry = directory.add_entry(subject, &entry).await?;
-            if !replace(directory, &seen, Some(&cover), clock_id).await? {
-                return Ok(false);
-            }
-            directory.confirm_entry(&entry).await.map(|()| true)
-        };
-        let has_joined = join.await;
-        if matches!(has_joined, Ok(true)) && !released() {
-            return Ok(Attempt::Granted(Grant::new(token.token()?, claim.ttl)));
+
+        let joined = join(directory, request, &snapshot, lease, next_record).await;
+        if matches!(joined, Ok(true)) && !is_released() {
+            return Ok(Attempt::Granted(Grant::new(generation.token()?, claim.ttl)));
         }
-        // Also after an error, so that a retry never mistakes the entry for a grant.
-        let left = leave(directory, subject, clock_id).await;
-        has_joined.and(left)?;
+        // Remove the entry even after an error, so that a retry never mistakes it for a grant.
+        let rollback = leave(directory, Subject::Grant(claim.owner), clock_id).await;
+        joined?;
+        rollback?;
     }
-    Err(crowded())
+    Err(errors::reader_contention(MAX_ROUNDS))
 }
 
-pub(super) async fn extend<D: Directory>(directory: &D, ask: &Ask<'_>) -> Result<Extension> {
-    let Ask { claim, clock_id, released, ended } = *ask;
+/// Adds a reader's entry with the token of `next_record`, and links a group lease that includes it. Returns `false`
+/// after a conflict with another client.
+async fn join<D: Directory>(
+    directory: &D,
+    request: &Request<'_>,
+    snapshot: &Snapshot<D::File>,
+    current_lease: Option<&GroupLease>,
+    next_record: Record,
+) -> Result<bool> {
+    let Request { claim, clock_id, .. } = *request;
     let subject = Subject::Grant(claim.owner);
-    for round in 0..ROUNDS {
+    let deadline = snapshot.now + claim.ttl;
+    let group_deadline = deadline + claim.ttl / SLACK_DIVISOR;
+    let new_lease = match current_lease {
+        Some(lease) => lease.extended_to(group_deadline),
+        None => GroupLease::new(next_record.generation, group_deadline),
+    };
+
+    let life = directory.publish_deadline(subject, deadline).await?;
+    let entry = Record { is_confirmed: false, ..next_record.with_grant(claim, snapshot.now, life) };
+    let entry_name = directory.add_entry(subject, &entry).await?;
+    let is_replaced = replace_record(directory, snapshot, Some(&new_lease), clock_id).await?;
+    if is_replaced {
+        directory.confirm_entry(&entry_name).await?;
+    }
+    Ok(is_replaced)
+}
+
+pub(super) async fn extend<D: Directory>(directory: &D, request: &Request<'_>) -> Result<Extension> {
+    let Request { claim, clock_id, is_released, on_grant_ended } = *request;
+    let subject = Subject::Grant(claim.owner);
+    for round in 0..MAX_ROUNDS {
         directory.back_off(round, BACKOFF);
-        let Some(seen) = look(directory, clock_id).await? else { return Ok(Extension::Lost) };
-        let Some((cover, own)) = own_grant(directory, &seen, claim, clock_id).await? else {
-            return Ok(Extension::Lost);
-        };
-        let left = own.deadline.min(cover.deadline).since(seen.now);
-        if claim.ttl <= left {
-            return Ok(Extension::extended(left));
+        let Some(snapshot) = chain::read_confirmed(directory, clock_id).await? else { return Ok(Extension::Lost) };
+        let Some(own) = own_grant(directory, &snapshot, claim, clock_id).await? else { return Ok(Extension::Lost) };
+        let remaining = own.remaining(snapshot.now);
+        if claim.ttl <= remaining {
+            return Ok(Extension::extended(remaining));
         }
-        let deadline = seen.now + claim.ttl;
-        if !cover.is_exact || cover.deadline < deadline {
-            let longer = cover.until(deadline + claim.ttl / SLACK_DIVISOR);
-            if !replace(directory, &seen, Some(&longer), clock_id).await? {
+
+        let deadline = snapshot.now + claim.ttl;
+        if !own.lease.is_exact || own.lease.deadline < deadline {
+            let longer = own.lease.extended_to(deadline + claim.ttl / SLACK_DIVISOR);
+            let is_replaced = replace_record(directory, &snapshot, Some(&longer), clock_id).await?;
+            if !is_replaced {
                 continue;
             }
         }
-        if !directory.prolong(subject, deadline).await? {
-            return Err(of_another_process());
+
+        let is_own_process = directory.extend_deadline(subject, deadline).await?;
+        if !is_own_process {
+            return Err(errors::held_by_another_process());
         }
-        let in_time = directory.now().await < own.deadline;
-        if in_time && !released() {
+        let in_time = directory.now().await < own.entry.deadline;
+        if in_time && !is_released() {
             return Ok(Extension::extended(claim.ttl));
         }
+
+        // The grant has expired or was released, so the new deadline must not keep the lock held.
         if in_time {
-            ended();
+            on_grant_ended();
         }
-        return leave(directory, subject, clock_id).await.map(|()| Extension::Lost);
+        leave(directory, subject, clock_id).await?;
+        return Ok(Extension::Lost);
     }
-    Err(crowded())
+    Err(errors::reader_contention(MAX_ROUNDS))
 }
 
 pub(super) async fn release<D: Directory>(directory: &D, claim: &Claim, clock_id: &ClockId) -> Result<Release> {
-    let was_held = match look(directory, clock_id).await? {
-        Some(seen) => own_grant(directory, &seen, claim, clock_id).await?.is_some(),
+    let was_held = match chain::read_confirmed(directory, clock_id).await? {
+        Some(snapshot) => own_grant(directory, &snapshot, claim, clock_id).await?.is_some(),
         None => false,
     };
     leave(directory, Subject::Grant(claim.owner), clock_id).await?;
     Ok(if was_held { Release::Released } else { Release::NotHeld })
 }
 
-/// Ends the readers of `target`, or those with the token `only`.
-pub(super) async fn force_release<D: Directory>(
-    directory: &D,
-    target: &Group,
-    only: Option<FencingToken>,
-    clock_id: &ClockId,
-) -> Result<Release> {
-    let only = only.map(|token| Generation(token.as_u64()));
-    let mut release = if only.is_none() { Release::Released } else { Release::NotHeld };
-    // Each round checks whether the previous one has taken effect.
-    for round in 0..ROUNDS {
-        directory.back_off(round, BACKOFF);
-        let Some(seen) = look(directory, clock_id).await? else { continue };
-        let group = seen.group.as_ref().filter(|group| group.cover.first == target.cover.first);
-        let Some(group) = group else { return Ok(release) };
-        let cover = match only {
-            Some(token) => match cover_without(directory, &seen, group, token, clock_id).await? {
-                Some(cover) => Some(cover),
-                None => return Ok(release),
-            },
-            None => None,
-        };
-        release = Release::Released;
-        if replace(directory, &seen, cover.as_ref(), clock_id).await? {
-            free_if_unused(directory, clock_id).await;
-            return Ok(release);
-        }
-    }
-    Err(crowded())
+/// The entry of a reader that holds the lock, and the group lease that includes it.
+struct ReaderGrant<'a> {
+    entry: LiveEntry,
+    lease: &'a GroupLease,
 }
 
-/// Returns a cover that ends the readers with `token`, or `None` if there are none.
-async fn cover_without<D: Directory>(
-    directory: &D,
-    seen: &Seen<D::File>,
-    group: &Group,
-    token: Generation,
-    clock_id: &ClockId,
-) -> Result<Option<Cover>> {
-    let is_live = async |token: Generation| {
-        let names = group.entries.iter().filter(|name| name.token == token);
-        live_entries::first_live(directory, names, seen.now, clock_id).await.map(|entry| entry.is_some())
-    };
-    if !group.cover.includes(token) || !is_live(token).await? {
-        return Ok(None);
+impl ReaderGrant<'_> {
+    fn remaining(&self, now: BootTime) -> Duration {
+        self.entry.deadline.min(self.lease.deadline).since(now)
     }
-    let mut ended = vec![token];
-    for earlier in &group.cover.ended {
-        if is_live(*earlier).await? {
-            ended.push(*earlier);
-        }
-    }
-    if ended.len() > MAX_ENDED {
-        let message = format!("{MAX_ENDED} force-released readers have not expired yet; retry, or release all readers");
-        return Err(Error::new(ErrorKind::Unavailable, message).without_effect());
-    }
-    Ok(Some(Cover { ended, ..group.cover.clone() }))
 }
 
 async fn own_grant<'a, D: Directory>(
     directory: &D,
-    seen: &'a Seen<D::File>,
+    snapshot: &'a Snapshot<D::File>,
     claim: &Claim,
     clock_id: &ClockId,
-) -> Result<Option<(&'a Cover, LiveEntry)>> {
-    let own = live_entries::find(directory, seen, claim.owner, clock_id).await?;
-    Ok(seen.group.as_ref().map(|group| &group.cover).zip(own))
+) -> Result<Option<ReaderGrant<'a>>> {
+    let Some(group) = &snapshot.group else { return Ok(None) };
+    let entry = live_entries::find_reader(directory, snapshot, claim.owner, clock_id).await?;
+    Ok(entry.map(|entry| ReaderGrant { entry, lease: &group.lease }))
 }
 
-/// Ends a reader, and frees the lock if it was the last.
+/// Ends a reader's grant, and frees the lock if no other reader remains.
 async fn leave<D: Directory>(directory: &D, reader: Subject, clock_id: &ClockId) -> Result<()> {
     live_entries::end(directory, reader).await?;
     free_if_unused(directory, clock_id).await;
     Ok(())
 }
 
-/// Replaces a cover without readers. If that fails, as on a full disk, only older clients wait for its deadline.
+/// Replaces a group lease that has no live reader with a free record.
+///
+/// Errors, such as a full disk, are ignored: they only make older clients wait for the lease's deadline.
 pub(super) async fn free_if_unused<D: Directory>(directory: &D, clock_id: &ClockId) {
-    for _ in 0..ROUNDS {
-        let Ok(seen) = look(directory, clock_id).await else { return };
-        let Some(seen) = seen else { continue };
-        let is_unused = seen.group.as_ref().is_some_and(|group| group.first.is_none());
-        if !is_unused || !matches!(replace(directory, &seen, None, clock_id).await, Ok(false)) {
+    for _ in 0..MAX_ROUNDS {
+        let snapshot = match chain::read_confirmed(directory, clock_id).await {
+            Ok(Some(snapshot)) => snapshot,
+            // The listing may have missed a record that was being replaced.
+            Ok(None) => continue,
+            Err(_) => return,
+        };
+        let is_unused = snapshot.group.as_ref().is_some_and(|group| group.first.is_none());
+        if !is_unused {
+            return;
+        }
+        let Ok(is_replaced) = replace_record(directory, &snapshot, None, clock_id).await else { return };
+        if is_replaced {
             return;
         }
     }
 }
 
-/// Like [`Record::successor`], for a record that is `cover`, or else free.
-fn successor<F>(seen: &Seen<F>, cover: Option<&Cover>, clock_id: &ClockId) -> Result<(Record, bool)> {
-    let predecessor = seen.record.as_ref().map_err(|damage| unknown("the record is unreadable", Some(damage)))?;
-    let (free, must_reach_disk) = predecessor.successor(clock_id);
-    free.generation.token()?;
-    Ok((if let Some(cover) = cover { cover.on(free, seen.now) } else { free }, must_reach_disk))
+/// Returns the record that follows the one in `snapshot`. It stores `lease`, or is free if there is none.
+fn successor<F>(snapshot: &Snapshot<F>, lease: Option<&GroupLease>, clock_id: &ClockId) -> Result<Record> {
+    let predecessor =
+        snapshot.record.as_ref().map_err(|damage| errors::unknown_holder("the record is unreadable", Some(damage)))?;
+    let free = predecessor.successor(clock_id);
+    free.generation.check_is_token()?;
+    match lease {
+        Some(lease) => Ok(lease.stored_in(free, snapshot.now)),
+        None => Ok(free),
+    }
 }
 
-/// Links the [`successor`]. Returns `false` if it cannot confirm that no other client has linked a record first.
-async fn replace<D: Directory>(
+/// Links and commits the [`successor`]. Returns `false` if another client may have linked a record first.
+pub(super) async fn replace_record<D: Directory>(
     directory: &D,
-    seen: &Seen<D::File>,
-    cover: Option<&Cover>,
+    snapshot: &Snapshot<D::File>,
+    lease: Option<&GroupLease>,
     clock_id: &ClockId,
 ) -> Result<bool> {
-    let (next, must_reach_disk) = successor(seen, cover, clock_id)?;
-    Ok(directory.link(&next).await? && settle(directory, seen, next.generation, must_reach_disk).await?)
-}
-
-fn crowded() -> Error {
-    Error::new(ErrorKind::Unavailable, format!("other readers changed the lock {ROUNDS} times in a row; retry"))
+    let next = successor(snapshot, lease, clock_id)?;
+    let is_linked = directory.link(&next).await?;
+    if !is_linked {
+        return Ok(false);
+    }
+    chain::commit(directory, snapshot, next.generation, next.needs_sync()).await
 }

@@ -1,12 +1,14 @@
+//! Converts between the name of a lock and the name of its directory.
+
 use lock_core::LockName;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 
 use crate::platform::FOLDS_CASE;
 
-/// The characters that are not escaped in a directory's name. Everything else is written as `%XX`, including `%` and
-/// all that is not ASCII: some file systems take two spellings of a letter for the same one.
-const READABLE: AsciiSet = NON_ALPHANUMERIC
+/// Escapes everything except ASCII letters, digits and the characters below as `%XX`. That includes all non-ASCII text,
+/// because some file systems treat different Unicode forms of a letter as the same name.
+const ALWAYS_ESCAPED: AsciiSet = NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
     .remove(b'.')
@@ -18,7 +20,7 @@ const READABLE: AsciiSet = NON_ALPHANUMERIC
 
 /// Also escapes capitals if `Job` and `job` could otherwise share a directory.
 const ESCAPED: &AsciiSet = &{
-    let mut set = READABLE;
+    let mut set = ALWAYS_ESCAPED;
     let mut capital = b'A';
     while FOLDS_CASE && capital <= b'Z' {
         set = set.add(capital);
@@ -28,46 +30,49 @@ const ESCAPED: &AsciiSet = &{
 };
 
 /// The longest readable name. File systems allow 255 bytes, encrypted ones fewer: 143 with eCryptfs.
-const LONGEST: usize = 140;
+const MAX_BYTES: usize = 140;
 
-/// The beginning of a hashed name. No escape begins like this.
-const HASHED: &str = "%sha256-";
+/// The prefix of a hashed name. No escaped name can start with it.
+const HASH_PREFIX: &str = "%sha256-";
 
-/// The name of a lock's directory: the lock's name, with everything escaped that is not safe in a path. So two names
-/// never collide, and none leaves its directory or is hidden. Long names are hashed, and stand in the records.
+/// Returns the name of a lock's directory, in which everything that is unsafe in a path is escaped. So two names never
+/// collide, and none is hidden or refers to another directory. A long name is hashed, and appears only in the records.
 pub(crate) fn directory_name(name: &LockName) -> String {
     let name = name.as_str();
     let escaped = match name.strip_prefix('.') {
         Some(rest) => format!("%2E{}", utf8_percent_encode(rest, ESCAPED)),
         None => utf8_percent_encode(name, ESCAPED).to_string(),
     };
-    if escaped.len() <= LONGEST {
+    if escaped.len() <= MAX_BYTES {
         return escaped;
     }
     let hash = Sha256::digest(name).iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    format!("{HASHED}{hash}")
+    format!("{HASH_PREFIX}{hash}")
 }
 
-/// What the name of a directory tells.
+/// The lock that a directory belongs to, according to the directory's name.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Named {
-    /// It belongs to this lock.
+pub(crate) enum DirectoryKind {
+    /// The lock with this name.
     Lock(LockName),
-    /// It belongs to a lock with a long name, which is in its records.
+    /// A lock whose long name is only in its records. Contains the directory's name.
     Hashed(String),
-    /// It belongs to no lock.
+    /// No lock: another program has created the directory.
     Foreign,
 }
 
-impl Named {
+impl DirectoryKind {
     pub(crate) fn from_directory(directory: &[u8]) -> Self {
         let Ok(directory) = str::from_utf8(directory) else { return Self::Foreign };
-        if directory.starts_with(HASHED) {
+        if directory.starts_with(HASH_PREFIX) {
             return Self::Hashed(directory.to_owned());
         }
-        let name = percent_decode_str(directory).decode_utf8().ok().and_then(|name| LockName::new(name).ok());
-        // There is only one spelling for each lock. Any other name is not from this crate.
-        name.filter(|name| directory_name(name) == directory).map_or(Self::Foreign, Self::Lock)
+        let Ok(decoded) = percent_decode_str(directory).decode_utf8() else { return Self::Foreign };
+        match LockName::new(decoded) {
+            // Each lock has only one spelling. Any other name is not from this crate.
+            Ok(name) if directory_name(&name) == directory => Self::Lock(name),
+            _ => Self::Foreign,
+        }
     }
 }
 
@@ -77,16 +82,16 @@ mod tests {
 
     use super::*;
 
-    fn of(name: &str) -> String {
+    fn encode(name: &str) -> String {
         directory_name(&LockName::new(name).unwrap())
     }
 
     #[test]
     fn plain_names_stay_readable() {
         for name in ["nightly", "a-b_c.d", "job:7", "a@b", "1", "x=1,y+2"] {
-            assert_eq!(of(name), name);
+            assert_eq!(encode(name), name);
         }
-        assert_eq!(of("AZ"), if FOLDS_CASE { "%41%5A" } else { "AZ" });
+        assert_eq!(encode("AZ"), if FOLDS_CASE { "%41%5A" } else { "AZ" });
     }
 
     #[test]
@@ -103,24 +108,26 @@ mod tests {
             ("é", "%C3%A9"),
         ];
         for (name, directory) in escaped {
-            assert_eq!(of(name), directory);
+            assert_eq!(encode(name), directory);
         }
     }
 
     #[test]
     fn long_names_are_hashed() {
-        let [one, other] = ["a", "b"].map(|last| of(&("x".repeat(LockName::MAX_BYTES - 1) + last)));
+        let prefix = "x".repeat(LockName::MAX_BYTES - 1);
+        let one = encode(&format!("{prefix}a"));
+        let other = encode(&format!("{prefix}b"));
         assert_ne!(one, other);
-        assert!(one.len() <= LONGEST, "{one}");
-        assert_eq!(Named::from_directory(one.as_bytes()), Named::Hashed(one));
+        assert!(one.len() <= MAX_BYTES, "{one}");
+        assert_eq!(DirectoryKind::from_directory(one.as_bytes()), DirectoryKind::Hashed(one));
     }
 
     #[test]
     fn other_spellings_are_foreign() {
         for directory in ["", ".", "..", ".tmp", "%2f", "%61", "%", "%2", "a b", "%ff", "%00", "lost+found/"] {
-            assert_eq!(Named::from_directory(directory.as_bytes()), Named::Foreign, "{directory}");
+            assert_eq!(DirectoryKind::from_directory(directory.as_bytes()), DirectoryKind::Foreign, "{directory}");
         }
-        assert_eq!(Named::from_directory(b"\xff"), Named::Foreign);
+        assert_eq!(DirectoryKind::from_directory(b"\xff"), DirectoryKind::Foreign);
     }
 
     proptest! {
@@ -129,7 +136,7 @@ mod tests {
             let name = Vec::from_iter(format!("{name}k").chars());
             let (start, end) = name.split_at(at.index(name.len()));
             let other = String::from_iter(start) + &String::from_iter(end).to_uppercase();
-            let fold = |name: &str| if FOLDS_CASE { of(name).to_lowercase() } else { of(name) };
+            let fold = |name: &str| if FOLDS_CASE { encode(name).to_lowercase() } else { encode(name) };
             prop_assert_ne!(fold(&String::from_iter(name)), fold(&other));
         }
 
@@ -138,10 +145,10 @@ mod tests {
             for name in [name, other] {
                 let name = LockName::new(name).unwrap();
                 let directory = directory_name(&name);
-                prop_assert!(directory.len() <= LONGEST);
+                prop_assert!(directory.len() <= MAX_BYTES);
                 prop_assert!(!directory.starts_with('.') && !directory.contains(['/', '\0']));
-                if !directory.starts_with(HASHED) {
-                    prop_assert_eq!(Named::from_directory(directory.as_bytes()), Named::Lock(name));
+                if !directory.starts_with(HASH_PREFIX) {
+                    prop_assert_eq!(DirectoryKind::from_directory(directory.as_bytes()), DirectoryKind::Lock(name));
                 }
             }
         }

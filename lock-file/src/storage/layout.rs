@@ -9,7 +9,7 @@ use std::path::Path;
 
 use lock_core::{Error, ErrorKind, Result};
 
-use crate::error::failed;
+use crate::error::io_error;
 use crate::platform::{LAYOUT, Layout};
 
 const MARKER: &str = ".tmp";
@@ -40,11 +40,13 @@ pub(crate) fn check(root: &Path) -> Result<()> {
 
 /// Reserves a directory of locks for this layout. The caller then creates [`TEMPORARIES`].
 pub(super) fn reserve(root: &Path) -> Result<()> {
-    if LAYOUT == Layout::Portable
-        && let Err(error) = File::create_new(root.join(MARKER))
-        && error.kind() != io::ErrorKind::AlreadyExists
-    {
-        return Err(failed("create", &root.join(MARKER), error));
+    if LAYOUT == Layout::Portable {
+        let marker = root.join(MARKER);
+        match File::create_new(&marker) {
+            Ok(_) => {}
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(io_error("create", &marker, error)),
+        }
     }
     check(root)
 }

@@ -4,22 +4,24 @@ use lock_core::{Error, ErrorKind, Result};
 use crate::platform::LISTS_ATOMICALLY;
 
 /// How often a directory is listed until two listings agree.
-const LISTINGS: usize = 64;
+const MAX_LISTINGS: usize = 64;
 
 /// Returns a listing that is a snapshot, or on macOS, one that is very unlikely to have missed the highest file.
-pub(super) fn snapshot<T: PartialEq>(mut list: impl FnMut() -> Result<T>) -> Result<T> {
+pub(super) fn list_consistently<T: PartialEq>(mut list: impl FnMut() -> Result<T>) -> Result<T> {
     if LISTS_ATOMICALLY { list() } else { until_stable(list) }
 }
 
 /// A single listing can miss both a new file and the one that it replaces.
 fn until_stable<T: PartialEq>(mut list: impl FnMut() -> Result<T>) -> Result<T> {
-    let mut last = list()?;
-    for _ in 0..LISTINGS {
-        if std::mem::replace(&mut last, list()?) == last {
-            return Ok(last);
+    let mut previous = list()?;
+    for _ in 0..MAX_LISTINGS {
+        let current = list()?;
+        if current == previous {
+            return Ok(current);
         }
+        previous = current;
     }
-    Err(Error::new(ErrorKind::Unavailable, format!("the directory changed {LISTINGS} times in one read; retry")))
+    Err(Error::new(ErrorKind::Unavailable, format!("the directory changed {MAX_LISTINGS} times in one read; retry")))
 }
 
 #[cfg(test)]

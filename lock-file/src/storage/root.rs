@@ -1,3 +1,5 @@
+//! Opens the root directory of the locks, and checks its owner, permissions and file system.
+
 use std::fs::DirBuilder;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::DirBuilderExt;
@@ -12,24 +14,23 @@ use nix::sys::statfs::fstatfs;
 use nix::unistd::{Uid, UnlinkatFlags, geteuid, unlinkat};
 use rustix::fs::{RenameFlags, renameat_with};
 
-use crate::config::{FileConfig, SHARED, WRITABLE_BY_OTHERS};
-use crate::error::{another_directory, failed};
+use crate::config::{FileConfig, SHARED_MODE_BITS, WRITABLE_BY_OTHERS};
+use crate::error::{directory_advice, io_error};
 use crate::platform::{FileSystem, LISTS_ATOMICALLY, file_system, sync_directory};
-use crate::storage::directory_name::Named;
+use crate::storage::directory_name::DirectoryKind;
 
 /// Opens only directories, and follows no symbolic link, which might lead to a place that others can write.
-pub(crate) const DIRECTORY: OFlag =
+pub(crate) const DIRECTORY_FLAGS: OFlag =
     OFlag::O_RDONLY.union(OFlag::O_DIRECTORY).union(OFlag::O_NOFOLLOW).union(OFlag::O_CLOEXEC);
 
-/// Whoever can write the directory can break its locks. So only its user may, unless it is shared.
-const PRIVATE: u32 = 0o700;
+/// The mode of a new root directory. Any user who could write to it could break its locks.
+const PRIVATE_MODE: u32 = 0o700;
 
 const STICKY: mode_t = 0o1000;
 
-/// The directory that holds the locks, opened and found fit for them.
+/// The open directory that contains all locks. It has passed the safety checks.
 ///
-/// It is opened again for each call, since it may have been renamed or replaced meanwhile, and others would look in the
-/// new one.
+/// Each call reopens it, since it may have been renamed or replaced, and other clients would then use the new one.
 #[derive(Debug)]
 pub(crate) struct Root<'a> {
     config: &'a FileConfig,
@@ -39,7 +40,7 @@ pub(crate) struct Root<'a> {
 }
 
 impl<'a> Root<'a> {
-    /// Opens the directory, and makes it where that is allowed.
+    /// Opens the directory. Creates it if it is missing, unless it is shared.
     pub(crate) fn open_or_create(config: &'a FileConfig) -> Result<Self> {
         if let Some(root) = Self::open(config)? {
             return Ok(root);
@@ -53,11 +54,15 @@ impl<'a> Root<'a> {
             );
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
-        DirBuilder::new().recursive(true).mode(PRIVATE).create(path).map_err(|error| failed("create", path, error))?;
-        Self::open(config)?.ok_or_else(|| failed("open", path, Errno::ENOENT))
+        DirBuilder::new()
+            .recursive(true)
+            .mode(PRIVATE_MODE)
+            .create(path)
+            .map_err(|error| io_error("create", path, error))?;
+        Self::open(config)?.ok_or_else(|| io_error("open", path, Errno::ENOENT))
     }
 
-    /// Opens the directory; `None` when there is none.
+    /// Opens the directory, or returns `None` if it is missing.
     pub(crate) fn open(config: &'a FileConfig) -> Result<Option<Self>> {
         let path = config.directory();
         if !path.is_absolute() {
@@ -67,22 +72,25 @@ impl<'a> Root<'a> {
             );
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
-        // A client detects an incomplete listing by the removal of lower records, and another user's are not removed.
+        // A client detects an incomplete listing by the removal of lower records. That does not work in a shared
+        // directory, where users cannot remove each other's records.
         if config.is_shared() && !LISTS_ATOMICALLY {
             let message = "shared=true is not supported on macOS; use one user's directory, or a network service";
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
-        let fd = match open(path, DIRECTORY, Mode::empty()) {
+
+        let fd = match open(path, DIRECTORY_FLAGS, Mode::empty()) {
             Ok(fd) => fd,
             Err(Errno::ENOENT) => return Ok(None),
-            Err(errno) => return Err(failed("open", path, errno)),
+            Err(errno) => return Err(io_error("open", path, errno)),
         };
-        let found = fstat(&fd).map_err(|errno| failed("stat", path, errno))?;
-        trust(&found, geteuid(), config.is_shared()).map_err(|why| {
-            let message = format!("{} {why}; {}", path.display(), another_directory(config));
+        let found = fstat(&fd).map_err(|errno| io_error("stat", path, errno))?;
+        check_permissions(&found, geteuid(), config.is_shared()).map_err(|reason| {
+            let message = format!("{} {reason}; {}", path.display(), directory_advice(config));
             Error::new(ErrorKind::Denied, message)
         })?;
-        let mounted = fstatfs(&fd).map_err(|errno| failed("stat", path, errno))?;
+
+        let mounted = fstatfs(&fd).map_err(|errno| io_error("stat", path, errno))?;
         let file_system = file_system(&mounted).map_err(|name| {
             let message = format!(
                 "{} is on an unsupported file system ({name}), which is shared between hosts or does not store regular \
@@ -106,60 +114,63 @@ impl<'a> Root<'a> {
         self.config.is_shared()
     }
 
-    /// The rights of new directories inside: those of the directory itself, so that the same users may write there.
-    pub(crate) fn mode_inside(&self) -> Mode {
-        if self.is_shared() { Mode::from_bits_truncate(self.mode & SHARED) } else { Mode::S_IRWXU }
+    /// Returns the mode for new subdirectories. In a shared directory, they admit the same users as the root.
+    pub(crate) fn subdirectory_mode(&self) -> Mode {
+        if self.is_shared() { Mode::from_bits_truncate(self.mode & SHARED_MODE_BITS) } else { Mode::S_IRWXU }
     }
 
-    /// The rights of a record: in a shared directory others must read it, and nobody else ever writes it.
-    pub(crate) fn mode_of_records(&self) -> Mode {
+    /// Returns the mode for new files. In a shared directory, other users have to read them, but never write them.
+    pub(crate) fn file_mode(&self) -> Mode {
         Mode::from_bits_truncate(if self.is_shared() { 0o644 } else { 0o600 })
     }
 
-    /// Makes the directory `name` inside, unless there is one: first as `temporary` in `place`, since its rights must be
-    /// complete before others find it, and the umask takes some away.
-    pub(crate) fn make_directory(&self, name: &str, place: impl AsFd, temporary: &str) -> Result<()> {
-        let mode = self.mode_inside();
-        let made = mkdirat(&place, temporary, mode)
-            .and_then(|()| openat(&place, temporary, DIRECTORY, Mode::empty()))
-            .and_then(|fd| fchmod(fd, mode))
-            .and_then(|()| match renameat_with(&place, temporary, self, name, RenameFlags::NOREPLACE) {
-                // Some file systems don't know the flag. Without it an empty directory is replaced: whoever was about to use
-                // that one fails and asks again.
-                Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOTSUP) => renameat(&place, temporary, self, name),
-                renamed => renamed.map_err(|errno| Errno::from_raw(errno.raw_os_error())),
-            });
-        let Err(errno) = made else { return Ok(()) };
-        let _ = unlinkat(&place, temporary, UnlinkatFlags::RemoveDir);
+    /// Creates the subdirectory `name`, unless it exists. It is first created as `temporary` in `staging`, because the
+    /// umask removes permissions, which have to be restored before other clients can find it.
+    pub(crate) fn create_directory(&self, name: &str, staging: impl AsFd, temporary: &str) -> Result<()> {
+        let Err(errno) = self.create_and_rename(name, &staging, temporary) else { return Ok(()) };
+        let _ = unlinkat(&staging, temporary, UnlinkatFlags::RemoveDir);
         match errno {
             Errno::EEXIST | Errno::ENOTEMPTY => Ok(()),
-            errno => Err(failed("create", &self.path().join(name), errno)),
+            errno => Err(io_error("create", &self.path().join(name), errno)),
         }
     }
 
-    /// The directories inside.
-    pub(crate) fn directories(&self) -> Result<Vec<Named>> {
-        let failed = |errno| failed("list", self.path(), errno);
-        let mut entries = Dir::openat(&self.fd, ".", DIRECTORY, Mode::empty()).map_err(failed)?;
+    fn create_and_rename(&self, name: &str, staging: impl AsFd, temporary: &str) -> nix::Result<()> {
+        let mode = self.subdirectory_mode();
+        mkdirat(&staging, temporary, mode)?;
+        let created = openat(&staging, temporary, DIRECTORY_FLAGS, Mode::empty())?;
+        fchmod(created, mode)?;
+        match renameat_with(&staging, temporary, self, name, RenameFlags::NOREPLACE) {
+            // Some file systems lack the flag. A plain rename can replace an empty directory: a client that was about
+            // to use that directory then fails and retries.
+            Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOTSUP) => renameat(&staging, temporary, self, name),
+            renamed => renamed.map_err(|errno| Errno::from_raw(errno.raw_os_error())),
+        }
+    }
+
+    /// Lists the subdirectories.
+    pub(crate) fn directories(&self) -> Result<Vec<DirectoryKind>> {
+        let to_error = |errno| io_error("list", self.path(), errno);
+        let mut entries = Dir::openat(&self.fd, ".", DIRECTORY_FLAGS, Mode::empty()).map_err(to_error)?;
         let mut found = Vec::new();
         for entry in entries.iter() {
-            let entry = entry.map_err(failed)?;
-            // Some file systems don't tell the type.
+            let entry = entry.map_err(to_error)?;
+            // Some file systems do not report the type.
             if entry.file_type().is_none_or(|kind| kind == Type::Directory) {
-                found.push(Named::from_directory(entry.file_name().to_bytes()));
+                found.push(DirectoryKind::from_directory(entry.file_name().to_bytes()));
             }
         }
         Ok(found)
     }
 
-    /// Brings the names inside to disk.
-    pub(crate) fn persist(&self) -> Result<()> {
-        sync_directory(&self.fd).map_err(|errno| failed("sync", self.path(), errno))
+    /// Makes the names of the subdirectories durable.
+    pub(crate) fn sync(&self) -> Result<()> {
+        sync_directory(&self.fd).map_err(|errno| io_error("sync", self.path(), errno))
     }
 
-    /// Brings the directory's own name to disk, and those above it: any of them may be as new. What can't be opened for want of rights was
-    /// not made by this user.
-    pub(crate) fn persist_itself(&self) {
+    /// Makes the directory's own path durable, any part of which may be new. An ancestor that this user cannot open is
+    /// skipped, since this user has not created it.
+    pub(crate) fn sync_ancestors(&self) {
         for parent in self.path().ancestors().skip(1) {
             if let Ok(fd) = open(parent, OFlag::O_DIRECTORY | OFlag::O_CLOEXEC, Mode::empty()) {
                 let _ = sync_directory(&fd);
@@ -174,11 +185,12 @@ impl AsFd for Root<'_> {
     }
 }
 
-/// Refuses a directory that others can tamper with, and says why. It never says how to change the directory: it may be one that a
-/// whole machine relies on.
-fn trust(found: &FileStat, user: Uid, shared: bool) -> Result<(), String> {
-    let (owner, mode) = (found.st_uid, found.st_mode & 0o7777);
-    if owner != user.as_raw() && owner != 0 {
+/// Returns the reason if other users can tamper with a directory. The reason never suggests changing the directory,
+/// because the whole system may rely on it.
+fn check_permissions(found: &FileStat, user: Uid, shared: bool) -> Result<(), String> {
+    let owner = found.st_uid;
+    let mode = found.st_mode & 0o7777;
+    if owner != user.as_raw() && !Uid::from_raw(owner).is_root() {
         return Err(format!("is owned by another user (uid {owner}), who could tamper with its locks"));
     }
     if mode & WRITABLE_BY_OTHERS == 0 {
@@ -199,10 +211,13 @@ mod tests {
 
     #[test]
     fn only_a_directory_that_others_cannot_tamper_with_is_trusted() {
-        let (root, user, other) = (0, Uid::from_raw(1000), 1001);
+        let root = 0;
+        let user = Uid::from_raw(1000);
+        let other = 1001;
         let found = |owner, mode| {
             let mut found = fstat(std::fs::File::open("/").unwrap()).unwrap();
-            (found.st_uid, found.st_mode) = (owner, mode);
+            found.st_uid = owner;
+            found.st_mode = mode;
             found
         };
         for (owner, mode, shared, trusted) in [
@@ -219,7 +234,7 @@ mod tests {
             (1000, 0o1770, true, true),
             (1000, 0o700, true, true),
         ] {
-            let verdict = trust(&found(owner, mode), user, shared);
+            let verdict = check_permissions(&found(owner, mode), user, shared);
             assert_eq!(verdict.is_ok(), trusted, "uid {owner}, mode {mode:o}, shared {shared}: {verdict:?}");
         }
     }

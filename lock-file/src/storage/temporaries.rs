@@ -1,3 +1,5 @@
+//! Creates files and directories atomically through temporary names, and sweeps up those of killed processes.
+
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -11,144 +13,171 @@ use nix::fcntl::{AtFlags, OFlag, openat, renameat};
 use nix::sys::stat::{Mode, fchmod, fstat, fstatat};
 use nix::unistd::{UnlinkatFlags, linkat, unlinkat};
 
-use crate::error::failed;
+use crate::error::io_error;
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::life_file::LifeDirectory;
+use crate::liveness::life_file::{LifeDirectory, NewLifeFile};
 use crate::liveness::time_offset::TimeOffset;
 use crate::platform::{create_in_use, is_in_use};
 use crate::storage::layout::{self, TEMPORARIES};
-use crate::storage::root::{DIRECTORY, Root};
+use crate::storage::root::{DIRECTORY_FLAGS, Root};
 
 /// The directory with the pipes of waiters.
 const WAITERS: &str = ".waiting";
 
 /// The number of digits for the seconds since the boot in the name of a waiter's pipe.
-pub(crate) const SECONDS: usize = 11;
+pub(crate) const SECONDS_DIGITS: usize = 11;
 
-/// How old a file may get there, in seconds. No call takes that long, and a call that was stopped for longer finds its
-/// file gone and fails. So there is no need to look at process ids, which are reused and differ between containers.
-const OLDEST: u64 = 15 * 60;
+/// The age in seconds after which an unused file is removed. No call takes that long, and one that was paused for
+/// longer finds its file gone and fails. So a sweep needs no process IDs, which are reused and differ between
+/// containers.
+const MAX_AGE_SECS: u64 = 15 * 60;
 
-/// How to open a pipe to see whether somebody has its other end. It doesn't wait for that.
-pub(crate) const OTHER_END: OFlag =
+/// The flags for opening a file to check whether it is in use. They avoid waiting for a FIFO's writer.
+pub(crate) const PROBE_FLAGS: OFlag =
     OFlag::O_RDONLY.union(OFlag::O_NONBLOCK).union(OFlag::O_NOFOLLOW).union(OFlag::O_CLOEXEC);
 
-/// The directory of files that have no names yet, and of those that show which processes are alive.
+/// Whether a file's content is synced to disk before the file gets its final name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Durability {
+    Synced,
+    Buffered,
+}
+
+/// A directory for files that are still being written, and for files that show that a process is alive.
 pub(crate) struct Temporaries<'a> {
     root: &'a Root<'a>,
     fd: OwnedFd,
     path: PathBuf,
+    /// The boot ID and a dot, with which each temporary name starts.
     prefix: String,
+    /// When the directory was opened, in seconds since boot.
     now: u64,
     /// The offset of the clock that `now` is from, if this process is in a time namespace.
     offset: Option<TimeOffset>,
 }
 
-/// A file without its name yet. The one that it is made under is removed.
+/// A temporary name, which is unlinked on drop.
 struct Temporary<'a> {
-    place: &'a Temporaries<'a>,
+    directory: &'a Temporaries<'a>,
     name: String,
 }
 
 impl<'a> Temporaries<'a> {
     pub(crate) fn open(root: &'a Root<'a>) -> Result<Self> {
-        Self::named(root, TEMPORARIES)
+        Self::open_named(root, TEMPORARIES)
     }
 
-    /// The directory of the pipes of those who wait: what they make and remove must not slow down what has to reach the disk.
-    pub(crate) fn of_waiters(root: &'a Root<'a>) -> Result<Self> {
-        Self::named(root, WAITERS)
+    /// Opens the directory for the pipes of waiters. It is separate, so that its frequent changes do not slow down
+    /// syncs.
+    pub(crate) fn open_for_waiters(root: &'a Root<'a>) -> Result<Self> {
+        Self::open_named(root, WAITERS)
     }
 
-    fn named(root: &'a Root<'a>, name: &str) -> Result<Self> {
+    fn open_named(root: &'a Root<'a>, name: &str) -> Result<Self> {
         let path = root.path().join(name);
-        let mut opened = openat(root, name, DIRECTORY, Mode::empty());
+        let mut opened = openat(root, name, DIRECTORY_FLAGS, Mode::empty());
         if matches!(opened, Err(Errno::ENOENT)) {
             layout::reserve(root.path())?;
-            // It is the first thing that is made inside. As long as it is missing, nobody has relied on the directories
-            // above.
-            root.persist_itself();
-            root.make_directory(name, root, &format!("{name}-{:016x}", fastrand::u64(..)))?;
-            opened = openat(root, name, DIRECTORY, Mode::empty());
+            // This directory is created before anything else in the root. So while it is missing, no client has relied
+            // on the root's path being durable.
+            root.sync_ancestors();
+            root.create_directory(name, root, &format!("{name}-{:016x}", fastrand::u64(..)))?;
+            opened = openat(root, name, DIRECTORY_FLAGS, Mode::empty());
         }
-        let fd = opened.or_else(|errno| layout::check(root.path()).and(Err(failed("open", &path, errno))))?;
+        let fd = match opened {
+            Ok(fd) => fd,
+            Err(errno) => {
+                layout::check(root.path())?;
+                return Err(io_error("open", &path, errno));
+            }
+        };
+
         let here = ClockId::here()?;
         let now = Clock::system().now().since_boot().as_secs();
-        let offset = TimeOffset::here(here).filter(|_| !here.is_initial());
+        let offset = if here.is_initial() { None } else { TimeOffset::here(here) };
         Ok(Self { root, fd, path, prefix: format!("{}.", here.boot), now, offset })
     }
 
+    /// Returns `<boot ID>.<seconds>.<random>`, followed by the clock's offset in a time namespace.
     fn new_name(&self) -> String {
         let suffix = self.offset.map(TimeOffset::suffix).unwrap_or_default();
         format!("{}{}.{:016x}{suffix}", self.prefix, self.now, fastrand::u64(..))
     }
 
-    /// Links a file with this content as `name` in `directory`, once it is on disk if it has to be; false when there is one.
-    pub(crate) fn link(&self, content: &str, to_disk: bool, directory: impl AsFd, name: &str) -> Result<bool> {
-        let file = Temporary { place: self, name: self.new_name() };
-        file.write(content, to_disk)?;
+    /// Atomically creates `name` in `directory` with this content. Returns `false` if the name is taken.
+    pub(crate) fn link(&self, content: &str, durability: Durability, directory: impl AsFd, name: &str) -> Result<bool> {
+        let file = Temporary { directory: self, name: self.new_name() };
+        file.write(content, durability)?;
         match linkat(&self.fd, file.name.as_str(), directory, name, AtFlags::empty()) {
             Ok(()) => Ok(true),
             Err(Errno::EEXIST) => Ok(false),
-            Err(errno) => Err(failed("link", &self.path.join(&file.name), errno)),
+            Err(errno) => Err(io_error("link", &file.path(), errno)),
         }
     }
 
-    /// Gives a file of `directory` a second name there, in the place of whatever has that.
+    /// Makes `alias` a hard link to `name`, both in `directory`. It atomically replaces an existing `alias`.
     pub(crate) fn alias(&self, directory: impl AsFd, name: &str, alias: &str) -> nix::Result<()> {
-        let file = Temporary { place: self, name: self.new_name() };
+        let file = Temporary { directory: self, name: self.new_name() };
         linkat(&directory, name, &self.fd, file.name.as_str(), AtFlags::empty())?;
         renameat(&self.fd, file.name.as_str(), &directory, alias)
     }
 
-    /// Creates a file that is in use until the returned descriptor is closed. It gets `name` last, so that a sweep
-    /// never finds it unused under that name.
-    pub(crate) fn create_in_use(&self, name: &str, flags: OFlag) -> Result<(PathBuf, File)> {
-        let first = self.new_name();
-        let mode = self.root.mode_of_records();
-        let created = create_in_use(&self.fd, &first, flags, mode).and_then(|file| {
-            if self.root.is_shared() {
-                fchmod(&file, mode)?;
-            }
-            renameat(&self.fd, first.as_str(), &self.fd, name)?;
-            Ok(file)
-        });
-        let path = self.path.join(name);
-        created.map(|file| (path.clone(), file)).map_err(|error| failed("create", &path, error))
+    /// Creates a file that is in use until the returned descriptor is closed. It is renamed to `name` last, so that a
+    /// sweep never finds it unused under that name.
+    pub(crate) fn create_in_use(&self, name: &str, flags: OFlag) -> Result<File> {
+        self.create_and_rename(name, flags).map_err(|error| io_error("create", &self.path_of(name), error))
+    }
+
+    fn create_and_rename(&self, name: &str, flags: OFlag) -> io::Result<File> {
+        let temporary = self.new_name();
+        let mode = self.root.file_mode();
+        let file = create_in_use(&self.fd, &temporary, flags, mode)?;
+        if self.root.is_shared() {
+            fchmod(&file, mode)?;
+        }
+        renameat(&self.fd, temporary.as_str(), &self.fd, name)?;
+        Ok(file)
+    }
+
+    pub(crate) fn path_of(&self, name: &str) -> PathBuf {
+        self.path.join(name)
     }
 
     /// Opens a file to check whether it is in use.
-    pub(crate) fn other_end(&self, name: &str) -> Option<File> {
-        openat(&self.fd, name, OTHER_END, Mode::empty()).ok().map(File::from)
+    pub(crate) fn open_for_probe(&self, name: &str) -> Option<File> {
+        openat(&self.fd, name, PROBE_FLAGS, Mode::empty()).ok().map(File::from)
     }
 
-    /// Makes the directory `name` in the root, unless there is one.
-    pub(crate) fn directory(&self, name: &str) -> Result<()> {
-        self.root.make_directory(name, &self.fd, &self.new_name())
+    /// Creates the directory `name` in the root, unless it exists.
+    pub(crate) fn create_directory(&self, name: &str) -> Result<()> {
+        self.root.create_directory(name, &self.fd, &self.new_name())
     }
 
-    /// Makes a file, links it, and leaves nothing. It brings nothing to disk: every lockctl does this before it asks for a lock.
-    pub(crate) fn try_out(&self) -> Result<()> {
-        let [file, linked] = [(); 2].map(|()| Temporary { place: self, name: self.new_name() });
-        file.make()?;
+    /// Checks that a file can be created and hard-linked. It syncs nothing, because each run of lockctl waits for it.
+    pub(crate) fn check_hard_links(&self) -> Result<()> {
+        let file = Temporary { directory: self, name: self.new_name() };
+        let linked = Temporary { directory: self, name: self.new_name() };
+        file.create()?;
         linkat(&self.fd, file.name.as_str(), &self.fd, linked.name.as_str(), AtFlags::empty())
-            .map_err(|errno| failed("link", &self.path.join(&file.name), errno))
+            .map_err(|errno| io_error("link", &file.path(), errno))
     }
 
-    /// The names of all that is here.
+    /// Lists the directory, except for hidden names.
     pub(crate) fn names(&self) -> Result<Vec<String>> {
-        let failed = |errno| failed("list", &self.path, errno);
-        let mut entries = Dir::openat(&self.fd, ".", DIRECTORY, Mode::empty()).map_err(failed)?;
+        let to_error = |errno| io_error("list", &self.path, errno);
+        let mut entries = Dir::openat(&self.fd, ".", DIRECTORY_FLAGS, Mode::empty()).map_err(to_error)?;
         let mut names = Vec::new();
         for entry in entries.iter() {
-            // The names that this crate makes are text.
-            names.extend(entry.map_err(failed)?.file_name().to_str().ok().map(str::to_owned));
+            // All names that this crate creates are UTF-8.
+            if let Ok(name) = entry.map_err(to_error)?.file_name().to_str() {
+                names.push(name.to_owned());
+            }
         }
         names.retain(|name| !name.starts_with('.'));
         Ok(names)
     }
 
-    /// Removes a file or an empty directory. What can't be removed is another user's, or gone already.
+    /// Removes a file or an empty directory. Errors are ignored: it belongs to another user, or is already gone.
     pub(crate) fn remove(&self, name: &str) {
         if unlinkat(&self.fd, name, UnlinkatFlags::NoRemoveDir).is_err() {
             let _ = unlinkat(&self.fd, name, UnlinkatFlags::RemoveDir);
@@ -159,87 +188,112 @@ impl<'a> Temporaries<'a> {
     /// not in use.
     pub(crate) fn sweep(&self) {
         for name in self.names().unwrap_or_default() {
-            if self.is_left_behind(&name) && !self.other_end(&name).is_some_and(|pipe| is_in_use(&pipe)) {
+            if !self.is_stale(&name) {
+                continue;
+            }
+            let in_use = self.open_for_probe(&name).is_some_and(|file| is_in_use(&file));
+            if !in_use {
                 self.remove(&name);
             }
         }
     }
 
-    /// Converts the seconds in a name. One without an offset is from the initial time namespace, or from release
-    /// 064b90e, perhaps in this one; the later of the two times counts.
+    /// Converts the creation time in a file's name to this process's clock.
     fn on_own_clock(&self, name: &str, seconds: u64) -> u64 {
         let time = BootTime::from_boot(Duration::from_secs(seconds));
         let convert = |theirs: TimeOffset| theirs.convert(time, self.offset.unwrap_or_default()).since_boot().as_secs();
-        TimeOffset::in_name(name).map_or_else(|| seconds.max(convert(TimeOffset::default())), convert)
+        match TimeOffset::in_name(name) {
+            Some(offset) => convert(offset),
+            // The file is from the initial time namespace, or from release 064b90e, which publishes no offset and may
+            // run in this namespace. The later of the two times is the safe one.
+            None => seconds.max(convert(TimeOffset::default())),
+        }
     }
 
-    fn is_left_behind(&self, name: &str) -> bool {
-        let seconds = |text: &str| text.parse::<u64>().ok();
-        match name.strip_prefix(&self.prefix).and_then(|rest| seconds(rest.split_once('.')?.0)) {
-            // It may have been made after this look began.
-            Some(made) => self.now.saturating_sub(self.on_own_clock(name, made)) > OLDEST,
-            // A place in a queue tells no boot, and one that is in use stays in any case.
-            None => {
-                waiting_since(name).and_then(seconds).is_none_or(|made| made > self.now || self.now - made > OLDEST)
-            }
+    /// Returns whether a file is too old or from another boot, according to its name.
+    fn is_stale(&self, name: &str) -> bool {
+        if let Some(created) = self.creation_time(name) {
+            // The file may have been created after `self.now` was read.
+            let age = self.now.saturating_sub(self.on_own_clock(name, created));
+            return age > MAX_AGE_SECS;
         }
+        match waiting_since(name) {
+            // A waiter's pipe has no boot ID, so a time in the future counts as another boot. A wrong guess is
+            // harmless, since a sweep keeps any pipe that is in use.
+            Some(created) => created > self.now || self.now - created > MAX_AGE_SECS,
+            None => true,
+        }
+    }
+
+    /// Returns the seconds in a [`new_name`](Self::new_name) of this boot.
+    fn creation_time(&self, name: &str) -> Option<u64> {
+        let (seconds, _) = name.strip_prefix(&self.prefix)?.split_once('.')?;
+        seconds.parse().ok()
     }
 }
 
 impl LifeDirectory for Temporaries<'_> {
-    fn life_file(&self) -> Result<(String, PathBuf, File)> {
+    fn create_life_file(&self) -> Result<NewLifeFile> {
         let name = self.new_name();
-        let (path, file) = self.create_in_use(&name, OFlag::empty())?;
-        Ok((name, path, file))
+        // Without `O_CLOEXEC`, so that child processes inherit the file.
+        let file = self.create_in_use(&name, OFlag::empty())?;
+        Ok(NewLifeFile { path: self.path_of(&name), name, file })
     }
 
     fn root(&self) -> Result<File> {
         let root = self.root.as_fd().try_clone_to_owned();
-        root.map(File::from).map_err(|error| failed("open", self.root.path(), error))
+        root.map(File::from).map_err(|error| io_error("open", self.root.path(), error))
     }
 
-    fn leads_to(&self, name: &str, file: &File) -> bool {
-        leads_to(&self.fd, name, file).unwrap_or(false)
+    fn is_same_file(&self, name: &str, file: &File) -> bool {
+        is_same_file(&self.fd, name, file).unwrap_or(false)
     }
 }
 
-/// The second since the boot in which a place was taken, read from its name.
-fn waiting_since(name: &str) -> Option<&str> {
-    name.rsplit_once('.')?.1.get(..SECONDS)
+/// Returns when a waiter joined its queue, in seconds since boot, from the name of its pipe.
+fn waiting_since(name: &str) -> Option<u64> {
+    let (_, suffix) = name.rsplit_once('.')?;
+    suffix.get(..SECONDS_DIGITS)?.parse().ok()
 }
 
-/// Whether `name` in `directory` leads to this very file.
-pub(crate) fn leads_to(directory: impl AsFd, name: &str, file: &File) -> io::Result<bool> {
+/// Returns whether `name` in `directory` refers to the same inode as `file`.
+pub(crate) fn is_same_file(directory: impl AsFd, name: &str, file: &File) -> io::Result<bool> {
     let own = fstat(file)?;
     match fstatat(directory, name, AtFlags::AT_SYMLINK_NOFOLLOW) {
-        Ok(found) => Ok((found.st_dev, found.st_ino) == (own.st_dev, own.st_ino)),
+        Ok(found) => Ok(found.st_dev == own.st_dev && found.st_ino == own.st_ino),
         Err(Errno::ENOENT) => Ok(false),
         Err(errno) => Err(errno.into()),
     }
 }
 
 impl Temporary<'_> {
-    fn make(&self) -> Result<File> {
-        let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-        let mode = self.place.root.mode_of_records();
-        let made = openat(&self.place.fd, self.name.as_str(), flags, mode).and_then(|fd| {
-            if self.place.root.is_shared() {
-                fchmod(&fd, mode)?;
-            }
-            Ok(File::from(fd))
-        });
-        made.map_err(|errno| failed("create", &self.place.path.join(&self.name), errno))
+    fn path(&self) -> PathBuf {
+        self.directory.path_of(&self.name)
     }
 
-    fn write(&self, content: &str, to_disk: bool) -> Result<()> {
-        let (mut file, path) = (self.make()?, || self.place.path.join(&self.name));
-        file.write_all(content.as_bytes()).map_err(|error| failed("write", &path(), error))?;
-        if to_disk { file.sync_data().map_err(|error| failed("sync", &path(), error)) } else { Ok(()) }
+    fn create(&self) -> Result<File> {
+        let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+        let mode = self.directory.root.file_mode();
+        let to_error = |errno| io_error("create", &self.path(), errno);
+        let fd = openat(&self.directory.fd, self.name.as_str(), flags, mode).map_err(to_error)?;
+        if self.directory.root.is_shared() {
+            fchmod(&fd, mode).map_err(to_error)?;
+        }
+        Ok(File::from(fd))
+    }
+
+    fn write(&self, content: &str, durability: Durability) -> Result<()> {
+        let mut file = self.create()?;
+        file.write_all(content.as_bytes()).map_err(|error| io_error("write", &self.path(), error))?;
+        if durability == Durability::Synced {
+            file.sync_data().map_err(|error| io_error("sync", &self.path(), error))?;
+        }
+        Ok(())
     }
 }
 
 impl Drop for Temporary<'_> {
     fn drop(&mut self) {
-        let _ = unlinkat(&self.place.fd, self.name.as_str(), UnlinkatFlags::NoRemoveDir);
+        let _ = unlinkat(&self.directory.fd, self.name.as_str(), UnlinkatFlags::NoRemoveDir);
     }
 }

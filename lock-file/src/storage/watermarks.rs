@@ -11,12 +11,12 @@ use nix::errno::Errno;
 use nix::sys::stat::Mode;
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
-use super::directory_name::{Named, directory_name};
-use super::listing::snapshot;
-use super::root::{DIRECTORY, Root};
-use super::temporaries::Temporaries;
+use super::directory_name::{DirectoryKind, directory_name};
+use super::listing::list_consistently;
+use super::root::{DIRECTORY_FLAGS, Root};
+use super::temporaries::{Durability, Temporaries};
 use crate::config::FileConfig;
-use crate::error::failed;
+use crate::error::io_error;
 use crate::platform::sync_directory;
 
 /// No lock's directory begins with a dot.
@@ -25,23 +25,28 @@ const WATERMARKS: &str = ".watermarks";
 const DIGITS: usize = 16;
 
 pub(crate) fn raise(config: &FileConfig, name: &LockName, to: u64) -> Result<u64> {
+    // Raising a watermark to 0 only reads it.
     if to == 0 {
         let Some(root) = Root::open(config)? else { return Ok(0) };
-        return Directory::open(&root, &path_of(name))?.map_or(Ok(0), |mut directory| directory.highest(name));
+        let Some(mut directory) = Directory::open(&root, &path_of(name))? else { return Ok(0) };
+        return directory.highest(name);
     }
+
     let root = Root::open_or_create(config)?;
     let temporaries = Temporaries::open(&root)?;
     let parent = Directory::open_or_create(&root, &temporaries, WATERMARKS)?;
     let mut directory = Directory::open_or_create(&root, &temporaries, &path_of(name))?;
     if directory.highest(name)? < to {
-        // A long name is hashed in the path.
-        temporaries.link(&format!("{name}\n"), true, &directory.entries, &file_name(to))?;
+        // The file contains the name, because a long name is hashed in the path.
+        temporaries.link(&format!("{name}\n"), Durability::Synced, &directory.entries, &file_name(to))?;
     }
     let highest = directory.highest(name)?.max(to);
+
     // Another client may have created any of these, and not have synced it yet.
     directory.sync()?;
     parent.sync()?;
-    root.persist()?;
+    root.sync()?;
+
     for lower in directory.files()?.iter().filter(|file| **file < file_name(highest)) {
         // In a shared directory, another user's file stays until that user raises the watermark.
         let _ = unlinkat(&directory.entries, lower.as_str(), UnlinkatFlags::NoRemoveDir);
@@ -61,7 +66,7 @@ pub(crate) fn clear(config: &FileConfig, name: &LockName) -> Result<()> {
                 let message = format!("{} belongs to another user; reset the watermark as root", path.display());
                 return Err(Error::new(ErrorKind::Denied, message));
             }
-            Err(errno) => return Err(failed("remove", &directory.path.join(file), errno)),
+            Err(errno) => return Err(io_error("remove", &directory.path.join(file), errno)),
         }
     }
     directory.sync()?;
@@ -75,14 +80,14 @@ pub(crate) fn list(config: &FileConfig) -> Result<Vec<LockName>> {
     let Some(mut parent) = Directory::open(&root, WATERMARKS)? else { return Ok(Vec::new()) };
     let mut names = Vec::new();
     for entry in parent.entry_names()? {
-        match Named::from_directory(entry.as_bytes()) {
-            Named::Lock(name) => names.push(name),
-            Named::Hashed(hashed) => {
+        match DirectoryKind::from_directory(entry.as_bytes()) {
+            DirectoryKind::Lock(name) => names.push(name),
+            DirectoryKind::Hashed(hashed) => {
                 if let Some(mut directory) = Directory::open(&root, &format!("{WATERMARKS}/{hashed}"))? {
                     names.extend(directory.stored_name()?);
                 }
             }
-            Named::Foreign => {}
+            DirectoryKind::Foreign => {}
         }
     }
     Ok(names)
@@ -104,10 +109,10 @@ struct Directory {
 impl Directory {
     fn open(root: &Root<'_>, relative: &str) -> Result<Option<Self>> {
         let path = root.path().join(relative);
-        match Dir::openat(root, relative, DIRECTORY, Mode::empty()) {
+        match Dir::openat(root, relative, DIRECTORY_FLAGS, Mode::empty()) {
             Ok(entries) => Ok(Some(Self { entries, path })),
             Err(Errno::ENOENT) => Ok(None),
-            Err(errno) => Err(failed("open", &path, errno)),
+            Err(errno) => Err(io_error("open", &path, errno)),
         }
     }
 
@@ -115,18 +120,18 @@ impl Directory {
         if let Some(directory) = Self::open(root, relative)? {
             return Ok(directory);
         }
-        temporaries.directory(relative)?;
-        Self::open(root, relative)?.ok_or_else(|| failed("open", &root.path().join(relative), Errno::ENOENT))
+        temporaries.create_directory(relative)?;
+        Self::open(root, relative)?.ok_or_else(|| io_error("open", &root.path().join(relative), Errno::ENOENT))
     }
 
     fn entry_names(&mut self) -> Result<Vec<String>> {
         let names = self.entries.iter().map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
-        names.collect::<nix::Result<_>>().map_err(|errno| failed("list", &self.path, errno))
+        names.collect::<nix::Result<_>>().map_err(|errno| io_error("list", &self.path, errno))
     }
 
     /// Returns the names of the files that stand for a value, in ascending order.
     fn files(&mut self) -> Result<Vec<String>> {
-        let mut files = snapshot(|| self.entry_names())?;
+        let mut files = list_consistently(|| self.entry_names())?;
         files.retain(|file| file.len() == DIGITS && file.bytes().all(|byte| byte.is_ascii_digit()));
         files.sort_unstable();
         Ok(files)
@@ -147,10 +152,13 @@ impl Directory {
     }
 
     fn highest(&mut self, name: &LockName) -> Result<u64> {
-        self.files()?.last().map_or(Ok(0), |file| parse_watermark(name, file.as_bytes()))
+        match self.files()?.last() {
+            Some(file) => parse_watermark(name, file.as_bytes()),
+            None => Ok(0),
+        }
     }
 
     fn sync(&self) -> Result<()> {
-        sync_directory(&self.entries).map_err(|errno| failed("sync", &self.path, errno))
+        sync_directory(&self.entries).map_err(|errno| io_error("sync", &self.path, errno))
     }
 }

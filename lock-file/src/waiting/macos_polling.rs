@@ -1,4 +1,5 @@
-//! Polls the watched locks, since macOS reports no event when a life file is closed. `native` documents the interface.
+//! Polls the watched locks, since macOS reports no event when a life file is closed. `linux_events` documents the
+//! interface.
 //!
 //! Without this, a holder would notice a force-release only at its next extension.
 use std::time::Duration;
@@ -9,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::blocking_calls::Locks;
 use crate::executor::Executor;
-use crate::waiting::readiness::{Outlook, is_covered, outlook};
+use crate::waiting::readiness::{self, LifeFile, Readiness, is_in_group};
 
 /// The interval between the checks of one watch.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -20,14 +21,14 @@ const SPACING: Duration = Duration::from_millis(5);
 #[derive(Debug)]
 pub(crate) struct Watcher {
     executor: Executor,
-    turn: Mutex<()>,
+    throttle: Mutex<()>,
 }
 
 impl Watcher {
     pub(crate) const NOTICE: Notice = Notice::Poll;
 
     pub(crate) fn new(executor: Executor) -> Self {
-        Self { executor, turn: Mutex::default() }
+        Self { executor, throttle: Mutex::default() }
     }
 
     pub(crate) fn preflight() -> Finding {
@@ -37,16 +38,24 @@ impl Watcher {
 
     pub(crate) async fn wait(&self, claim: &Claim, what: Watching) -> Result<()> {
         let claim = claim.clone();
-        let has_changed = move |locks: &Locks| match (what, claim.mode, claim.token) {
-            (Watching::Grant, Mode::Shared, Some(token)) if is_covered(locks, &claim.name, token)? => Ok(false),
-            _ => Ok(!matches!(outlook(locks, &claim, what, false)?, Outlook::Wait(None))),
+        let has_changed = move |locks: &Locks| {
+            // A reader that holds the lock can usually skip the full check.
+            if what == Watching::Grant
+                && claim.mode == Mode::Shared
+                && let Some(token) = claim.token
+                && is_in_group(locks, &claim.name, token)?
+            {
+                return Ok(false);
+            }
+            let readiness = readiness::check(locks, &claim, what, LifeFile::Skip)?;
+            Ok(!matches!(readiness, Readiness::Pending { life_file: None }))
         };
         self.poll(has_changed).await
     }
 
-    pub(crate) async fn wait_for_other_holder(&self, name: &LockName, seen: Option<&Holder>) -> Result<()> {
+    pub(crate) async fn wait_for_other_holder(&self, name: &LockName, last_holder: Option<&Holder>) -> Result<()> {
         let name = name.clone();
-        let owner = seen.map(|seen| seen.owner.clone());
+        let owner = last_holder.map(|last_holder| last_holder.owner.clone());
         self.poll(move |locks| Ok(locks.inspect(&name)?.map(|holder| holder.owner) != owner)).await
     }
 
@@ -54,9 +63,9 @@ impl Watcher {
 
     async fn poll(&self, has_changed: impl FnOnce(&Locks) -> Result<bool> + Clone + Send + 'static) -> Result<()> {
         loop {
-            let turn = self.turn.lock().await;
+            let throttle = self.throttle.lock().await;
             sleep(SPACING).await;
-            drop(turn);
+            drop(throttle);
             if self.executor.run(None, has_changed.clone()).await? {
                 return Ok(());
             }

@@ -14,8 +14,10 @@ use crate::lab::*;
 #[tokio::test]
 async fn a_held_lock_is_contended_until_it_is_released() {
     let lab = Lab::new();
-    let (one, other) = (lab.backend(), lab.backend());
-    let (first, second) = (claim("a"), claim("a"));
+    let one = lab.backend();
+    let other = lab.backend();
+    let first = claim("a");
+    let second = claim("a");
     let grant = granted(one.try_acquire(&first).await);
     let Ok(Attempt::Contended(contention)) = other.try_acquire(&second).await else { panic!("not contended") };
     assert_eq!(contention.token, Some(grant.token));
@@ -32,7 +34,8 @@ async fn a_grant_ends_by_itself_and_its_extension_says_so() {
     let backend = lab.backend();
     // The kernel counts in milliseconds, rounded up.
     let half = TTL / 2 + Duration::from_millis(1);
-    let (first, second) = (claim("a"), claim("a"));
+    let first = claim("a");
+    let second = claim("a");
     granted(backend.try_acquire(&first).await);
     lab.clock.jump(TTL / 2);
     assert_eq!(backend.extend(&first).await.unwrap(), Extension::extended(TTL));
@@ -82,7 +85,8 @@ async fn a_token_is_above_what_the_client_has_seen() {
 async fn a_lock_taken_away_is_lost_to_its_holder_and_free_for_others() {
     let lab = Lab::new();
     let backend = lab.backend();
-    let (first, second) = (claim("a"), claim("a"));
+    let first = claim("a");
+    let second = claim("a");
     let token = granted(backend.try_acquire(&first).await).token;
     let other_token = FencingToken::new(token.as_u64() + 1).unwrap();
     assert_eq!(backend.force_release(&name("a"), Some(other_token)).await.unwrap(), Release::NotHeld);
@@ -112,8 +116,10 @@ async fn a_holder_is_shown_with_what_it_said_of_itself() {
 #[tokio::test]
 async fn a_waiter_s_watch_returns_when_the_way_is_free() {
     let lab = Lab::new();
-    let (one, other) = (lab.backend(), lab.backend());
-    let (first, second) = (claim("a"), claim("a"));
+    let one = lab.backend();
+    let other = lab.backend();
+    let first = claim("a");
+    let second = claim("a");
     other.watch(&second, Watching::Turn).await;
     granted(one.try_acquire(&first).await);
     one.watch(&first, Watching::Turn).await;
@@ -131,12 +137,16 @@ async fn a_waiter_s_watch_returns_when_the_way_is_free() {
 
 type Watch<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
-/// Waits until this many are in the queue. None of these watches returns meanwhile.
-async fn in_line(lab: &Lab, places: usize, watches: &mut [Watch<'_>]) {
+/// Waits until the queue has `places` waiters. None of `watches` may return before that.
+async fn wait_for_queue_length(lab: &Lab, places: usize, watches: &mut [Watch<'_>]) {
     // A pipe has a temporary name at first, under which it is not in the queue yet.
     let is_queued = |entry: &fs::DirEntry| entry.file_name().to_string_lossy().starts_with("a.");
+    let queue_length = || match fs::read_dir(lab.path(".waiting")) {
+        Ok(entries) => entries.filter_map(Result::ok).filter(is_queued).count(),
+        Err(_) => 0,
+    };
     let joined = async {
-        while fs::read_dir(lab.path(".waiting")).into_iter().flatten().flatten().filter(is_queued).count() != places {
+        while queue_length() != places {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
@@ -147,7 +157,7 @@ async fn in_line(lab: &Lab, places: usize, watches: &mut [Watch<'_>]) {
     }
 }
 
-/// Which of these returns first. The last ones are polled first.
+/// Returns the index of the first watch that returns. It polls in reverse, so as not to favor the expected order.
 async fn first_of(watches: &mut [Watch<'_>]) -> usize {
     poll_fn(|context| {
         let ready = watches.iter_mut().rposition(|watch| watch.as_mut().poll(context).is_ready());
@@ -159,20 +169,22 @@ async fn first_of(watches: &mut [Watch<'_>]) -> usize {
 #[tokio::test]
 async fn only_the_first_in_the_queue_is_called_and_its_leaving_calls_the_next() {
     let lab = Lab::new();
-    let (holder, held) = (lab.backend(), claim("a"));
-    let (backends, waiting) = ([(); 4].map(|()| lab.backend()), [(); 4].map(|()| claim("a")));
+    let holder = lab.backend();
+    let held = claim("a");
+    let backends = [(); 4].map(|()| lab.backend());
+    let waiting = [(); 4].map(|()| claim("a"));
     granted(holder.try_acquire(&held).await);
     let mut watches = Vec::new();
     for (backend, claim) in backends.iter().zip(&waiting) {
         watches.push(backend.watch(claim, Watching::Turn));
-        in_line(&lab, watches.len(), &mut watches).await;
+        wait_for_queue_length(&lab, watches.len(), &mut watches).await;
     }
-    // Nobody waits for a claim that has given up.
+    // A waiter that has given up delays no other.
     drop(watches.remove(0));
-    in_line(&lab, 3, &mut watches).await;
+    wait_for_queue_length(&lab, 3, &mut watches).await;
     holder.release(&held).await.unwrap();
     assert_eq!(first_of(&mut watches).await, 0);
-    // That one does not ask, so after a moment it is the next one's turn.
+    // That waiter does not acquire the lock, so the next one is woken after a short timeout.
     drop(watches.remove(0));
     assert_eq!(first_of(&mut watches).await, 0);
     granted(backends[2].try_acquire(&waiting[2]).await);
@@ -181,19 +193,20 @@ async fn only_the_first_in_the_queue_is_called_and_its_leaving_calls_the_next() 
 #[tokio::test]
 async fn a_holder_s_watch_returns_when_the_grant_is_gone() {
     let lab = Lab::new();
-    let (one, other) = (lab.backend(), lab.backend());
+    let one = lab.backend();
+    let other = lab.backend();
     let held = claim("a");
     one.watch(&held, Watching::Grant).await;
     granted(one.try_acquire(&held).await);
-    for by_hand in [false, true] {
+    for removes_directory in [false, true] {
         let mut watch = pin!(one.watch(&held, Watching::Grant));
-        let asked = async {
+        let attempts = async {
             for _ in 0..5 {
                 assert!(is_contended(&other.try_acquire(&claim("a")).await));
             }
         };
-        tokio::select! { biased; () = &mut watch => panic!("it holds"), () = asked => {} }
-        if by_hand {
+        tokio::select! { biased; () = &mut watch => panic!("it holds"), () = attempts => {} }
+        if removes_directory {
             fs::remove_dir_all(lab.path("a")).unwrap();
         } else {
             other.force_release(&held.name, None).await.unwrap();

@@ -23,7 +23,7 @@ async fn only_the_highest_record_stays() {
         backend.release(&claim).await.unwrap();
     }
     assert_eq!(lab.record("a%2Fb"), lab.path("a%2Fb/0000000000000005"));
-    // The pipe that says that this process lives.
+    // Only this process's life file remains.
     assert_eq!(files(&lab.path(TEMPORARIES)).len(), 1);
     backend.close().await;
     assert_eq!(files(&lab.path(TEMPORARIES)), [] as [PathBuf; 0]);
@@ -33,8 +33,8 @@ async fn only_the_highest_record_stays() {
 async fn a_lock_that_cannot_be_read_does_not_hide_the_others_from_a_listing() {
     let lab = Lab::new();
     let backend = lab.backend();
-    for on in ["a", "b"] {
-        granted(backend.try_acquire(&claim(on)).await);
+    for lock_name in ["a", "b"] {
+        granted(backend.try_acquire(&claim(lock_name)).await);
     }
     let record = lab.record("a");
     fs::remove_file(&record).unwrap();
@@ -63,7 +63,9 @@ async fn held_locks_are_listed_in_order_and_by_pages() {
     fs::write(lab.path("file"), "").unwrap();
     symlink("a", lab.path("link")).unwrap();
 
-    let (mut listed, mut after, mut pages) = (Vec::new(), None, 0);
+    let mut listed = Vec::new();
+    let mut after = None;
+    let mut pages = 0;
     loop {
         let page = backend.list("", after.as_ref()).await.unwrap();
         listed.extend(page.items.iter().map(|holder| holder.name.as_str().to_owned()));
@@ -92,8 +94,8 @@ async fn looking_makes_no_directory_and_taking_makes_private_ones() {
     assert_eq!(backend.extend(&claim("a")).await.unwrap(), Extension::Lost);
     assert!(!lab.path("x").exists());
     granted(backend.try_acquire(&claim("a")).await);
-    for made in [lab.path("x"), directory.clone(), directory.join("a"), directory.join(TEMPORARIES)] {
-        assert_eq!(fs::metadata(&made).unwrap().permissions().mode() & 0o7777, 0o700, "{made:?}");
+    for created in [lab.path("x"), directory.clone(), directory.join("a"), directory.join(TEMPORARIES)] {
+        assert_eq!(fs::metadata(&created).unwrap().permissions().mode() & 0o7777, 0o700, "{created:?}");
     }
 }
 
@@ -147,30 +149,30 @@ async fn foreign_things_in_the_place_of_a_record_are_refused() {
     let backend = lab.backend();
     let held = claim("a");
     granted(backend.try_acquire(&held).await);
-    let is_denied = async |lock: &str, what: &str| {
+    let assert_denied = async |lock: &str, what: &str| {
         let error = backend.try_acquire(&claim(lock)).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Denied, "{what}: {error}");
     };
     let next = lab.path("a/0000000000000002");
     fs::copy(lab.record("a"), &next).unwrap();
-    is_denied("a", "a record of another generation").await;
+    assert_denied("a", "a record of another generation").await;
     fs::remove_file(&next).unwrap();
     fs::create_dir(&next).unwrap();
-    is_denied("a", "a directory").await;
+    assert_denied("a", "a directory").await;
     fs::remove_dir(&next).unwrap();
     symlink("0000000000000001", &next).unwrap();
-    is_denied("a", "a symbolic link").await;
+    assert_denied("a", "a symbolic link").await;
     fs::remove_file(&next).unwrap();
     fs::rename(lab.path("a"), lab.path("b")).unwrap();
-    is_denied("b", "a record of another lock").await;
+    assert_denied("b", "a record of another lock").await;
     assert_eq!(backend.extend(&held).await.unwrap(), Extension::Lost);
 }
 
-async fn refused(config: FileConfig, kind: ErrorKind, why: &str) {
+async fn assert_refused(config: FileConfig, kind: ErrorKind, reason: &str) {
     let backend = FileBackend::new(config);
     let error = backend.try_acquire(&claim("a")).await.unwrap_err();
     assert_eq!(error.kind(), kind, "{error}");
-    assert!(error.to_string().contains(why), "{error}");
+    assert!(error.to_string().contains(reason), "{error}");
     let refused = backend.preflight(Duration::from_secs(30)).await.into_iter().find_map(|finding| finding.into_error());
     assert_eq!(refused.unwrap().kind(), kind);
 }
@@ -182,18 +184,18 @@ async fn a_directory_that_others_can_tamper_with_is_refused() {
     fs::create_dir(&directory).unwrap();
     let chmod = |mode| fs::set_permissions(&directory, fs::Permissions::from_mode(mode)).unwrap();
     chmod(0o777);
-    refused(FileConfig::new(&directory), ErrorKind::Denied, "is writable by other users").await;
+    assert_refused(FileConfig::new(&directory), ErrorKind::Denied, "is writable by other users").await;
     chmod(0o1777);
-    refused(FileConfig::new(&directory), ErrorKind::Denied, "shared=true").await;
+    assert_refused(FileConfig::new(&directory), ErrorKind::Denied, "shared=true").await;
     chmod(0o755);
     granted(FileBackend::new(FileConfig::new(&directory)).try_acquire(&claim("c")).await);
 
     let link = lab.path("link");
     symlink(&directory, &link).unwrap();
-    refused(FileConfig::new(&link), ErrorKind::Denied, "symbolic link").await;
-    refused(FileConfig::new(link.join("")), ErrorKind::Denied, "symbolic link").await;
-    refused(FileConfig::new("relative"), ErrorKind::InvalidConfig, "relative").await;
-    refused(FileConfig::new("/proc/sys"), ErrorKind::InvalidConfig, "proc").await;
+    assert_refused(FileConfig::new(&link), ErrorKind::Denied, "symbolic link").await;
+    assert_refused(FileConfig::new(link.join("")), ErrorKind::Denied, "symbolic link").await;
+    assert_refused(FileConfig::new("relative"), ErrorKind::InvalidConfig, "relative").await;
+    assert_refused(FileConfig::new("/proc/sys"), ErrorKind::InvalidConfig, "proc").await;
 }
 
 #[tokio::test]
@@ -202,20 +204,21 @@ async fn a_shared_directory_must_exist_and_be_sticky() {
     let directory = lab.path("");
     let chmod = |mode| fs::set_permissions(&directory, fs::Permissions::from_mode(mode)).unwrap();
     chmod(0o777);
-    refused(FileConfig::new(&directory).with_shared(true), ErrorKind::Denied, "lacks the sticky bit").await;
+    assert_refused(FileConfig::new(&directory).with_shared(true), ErrorKind::Denied, "lacks the sticky bit").await;
     chmod(0o1777);
     granted(FileBackend::new(FileConfig::new(&directory).with_shared(true)).try_acquire(&claim("a")).await);
     chmod(0o3770);
     granted(FileBackend::new(FileConfig::new(&directory).with_shared(true)).try_acquire(&claim("b")).await);
     assert_eq!(fs::metadata(directory.join("b")).unwrap().permissions().mode() & 0o7777, 0o3770);
     let missing = FileConfig::new(lab.path("missing")).with_shared(true);
-    refused(missing, ErrorKind::InvalidConfig, "install -d -m 1777").await;
+    assert_refused(missing, ErrorKind::InvalidConfig, "install -d -m 1777").await;
 }
 
 #[tokio::test]
 async fn nobody_is_told_to_change_what_a_machine_relies_on() {
     let lab = Lab::new();
-    let [temporary, link] = ["tmp", "link"].map(|name| lab.path(name));
+    let temporary = lab.path("tmp");
+    let link = lab.path("link");
     fs::create_dir(&temporary).unwrap();
     fs::set_permissions(&temporary, fs::Permissions::from_mode(0o1777)).unwrap();
     symlink(&temporary, &link).unwrap();
@@ -230,7 +233,8 @@ async fn nobody_is_told_to_change_what_a_machine_relies_on() {
 
 #[tokio::test]
 async fn what_killed_processes_left_behind_is_removed_in_the_end() {
-    let (lab, held) = (Lab::new(), claim("a"));
+    let lab = Lab::new();
+    let held = claim("a");
     granted(lab.backend().try_acquire(&held).await);
     // Any test that closes a backend removes this process's pipes that have no grant.
     granted(lab.backend().try_acquire(&claim("b")).await);
@@ -241,7 +245,8 @@ async fn what_killed_processes_left_behind_is_removed_in_the_end() {
     for left in [fresh.clone(), earlier(2), lab.path(TEMPORARIES).join("junk")] {
         fs::write(left, "").unwrap();
     }
-    let [pipe, pipe_in_use] = [3, 4].map(earlier);
+    let pipe = earlier(3);
+    let pipe_in_use = earlier(4);
     for pipe in [&pipe, &pipe_in_use] {
         mkfifo(pipe, Mode::S_IRWXU).unwrap();
     }
@@ -251,7 +256,7 @@ async fn what_killed_processes_left_behind_is_removed_in_the_end() {
     }
     lab.backend().release(&held).await.unwrap();
     let left = files(&lab.path(TEMPORARIES));
-    // And the pipe that says that this process lives.
+    // The third file is this process's life file.
     assert!(left.len() == 3 && left.contains(&fresh) && left.contains(&pipe_in_use), "{left:?}");
 }
 
@@ -270,7 +275,8 @@ async fn preflight_leaves_nothing_but_the_directory() {
 #[tokio::test]
 async fn a_cleaner_delays_no_grant_and_is_locked_out_until_the_client_closes() {
     let lab = Lab::new();
-    let (backend, claim) = (lab.backend(), claim("a"));
+    let backend = lab.backend();
+    let claim = claim("a");
     let cleaner = fs::File::open(lab.path("")).unwrap();
     cleaner.try_lock().unwrap();
     granted(backend.try_acquire(&claim).await);

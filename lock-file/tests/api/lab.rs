@@ -51,11 +51,11 @@ pub(crate) fn name(name: &str) -> LockName {
     LockName::new(name).unwrap()
 }
 
-pub(crate) fn claim(on: &str) -> Claim {
-    Claim::new(name(on), TTL)
+pub(crate) fn claim(lock_name: &str) -> Claim {
+    Claim::new(name(lock_name), TTL)
 }
 
-/// The same claim, asking for another ttl.
+/// Returns a copy of `claim` with another TTL.
 pub(crate) fn for_ttl(claim: &Claim, ttl: Duration) -> Claim {
     let mut claim = claim.clone();
     claim.ttl = ttl;

@@ -6,7 +6,11 @@ use lock_core::{Backend, ErrorKind, Mode};
 use crate::lab::{IS_PORTABLE, Lab, TEMPORARIES, claim, files, granted, name};
 
 fn mark_as_foreign(lab: &Lab) {
-    if IS_PORTABLE { fs::create_dir(lab.path(".tmp")) } else { fs::write(lab.path(".tmp"), "") }.unwrap();
+    if IS_PORTABLE {
+        fs::create_dir(lab.path(".tmp")).unwrap();
+    } else {
+        fs::write(lab.path(".tmp"), "").unwrap();
+    }
 }
 
 #[track_caller]

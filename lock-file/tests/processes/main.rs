@@ -1,6 +1,6 @@
 //! The backend between processes that are stopped and killed.
 //!
-//! The test's own binary is the process: with a role in its environment it plays that instead of running tests.
+//! The workers are copies of this program: with a role in its environment, it runs that role instead of the tests.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod readers;
@@ -34,7 +34,14 @@ const DIRECTORY: &str = "LOCK_FILE_TEST_DIRECTORY";
 const TTL: Duration = Duration::from_secs(2);
 
 /// Long enough that a grant ends only with its holder.
-const LONG: Duration = Duration::from_secs(3600);
+const LONG_TTL: Duration = Duration::from_secs(3600);
+
+/// What a test needs from its machine.
+#[derive(Clone, Copy)]
+struct Requirement {
+    is_met: bool,
+    skip_reason: &'static str,
+}
 
 fn main() {
     if let Ok(role) = env::var(ROLE) {
@@ -48,7 +55,7 @@ fn main() {
                 "raise" => users::raise_and_clear(&directory).await,
                 "leave" => leave(&directory).await,
                 "fill" => fill(&directory).await,
-                "read" => readers::obey(&directory).await,
+                "read" => readers::run_commands(&directory).await,
                 "fill and read" => readers::fill(&directory).await,
                 role => panic!("no role {role:?}"),
             }
@@ -60,18 +67,18 @@ fn main() {
             Ok(())
         })
     };
-    let trial_if = |(is_possible, reason): (bool, &'static str), name: &str, test: fn()| {
+    let trial_if = |requirement: Requirement, name: &str, test: fn()| {
         Trial::ignorable_test(name, move || {
-            if !is_possible && env::var_os("CI").is_none() {
-                return Ok(Completion::ignored_with(reason));
+            if !requirement.is_met && env::var_os("CI").is_none() {
+                return Ok(Completion::ignored_with(requirement.skip_reason));
             }
             test();
             Ok(Completion::Completed)
         })
     };
-    let as_root = (geteuid().is_root(), "only root can become another user");
+    let as_root = Requirement { is_met: geteuid().is_root(), skip_reason: "only root can become another user" };
     let can_mount = Command::new("unshare").args(["-rm", "true"]).status().is_ok_and(|status| status.success());
-    let with_mount = (can_mount, "unshare -rm is not allowed here");
+    let with_mount = Requirement { is_met: can_mount, skip_reason: "unshare -rm is not allowed here" };
     let trials = vec![
         trial("no_update_is_lost_between_processes", no_update_is_lost_between_processes),
         trial(
@@ -110,7 +117,7 @@ fn runtime() -> Runtime {
 
 fn backend(directory: &Path) -> FileBackend {
     let locks = directory.join("locks");
-    // A test that shares it with other users has made it already.
+    // A test that shares the directory with other users has already created it.
     let shared = fs::metadata(&locks).is_ok_and(|found| found.permissions().mode() & 0o022 != 0);
     FileBackend::new(FileConfig::new(locks).with_shared(shared))
 }
@@ -121,36 +128,36 @@ fn for_ttl(claim: &Claim, ttl: Duration) -> Claim {
     claim
 }
 
-/// Asks until the lock is granted, as a client does: again after a hint, or when the present grant ends.
+/// Retries until the lock is granted, as a client does: after a notification, or when the current grant expires.
 async fn acquired(backend: &FileBackend, ttl: Duration) -> (Claim, Grant) {
     let claim = Claim::new(LockName::new("a/b").unwrap(), ttl);
     loop {
         match backend.try_acquire(&claim).await.unwrap() {
             Attempt::Granted(grant) => return (claim, grant),
             Attempt::Contended(contention) => {
-                let again = contention.retry_after.unwrap_or_default().min(ttl / 4);
-                let _ = tokio::time::timeout(again, backend.watch(&claim, Watching::Turn)).await;
+                let retry_after = contention.retry_after.unwrap_or_default().min(ttl / 4);
+                let _ = tokio::time::timeout(retry_after, backend.watch(&claim, Watching::Turn)).await;
             }
         }
     }
 }
 
-/// A process in a role. It is killed at the end, even if the test fails before.
-struct Player {
+/// A process that runs one role. It is killed on drop, even if the test fails.
+struct Worker {
     child: Child,
-    says: BufReader<ChildStdout>,
+    stdout: BufReader<ChildStdout>,
 }
 
-impl Player {
+impl Worker {
     fn new(role: &str, directory: &Path) -> Self {
-        Self::running(Command::new(env::current_exe().unwrap()), role, directory)
+        Self::with_command(Command::new(env::current_exe().unwrap()), role, directory)
     }
 
-    fn running(mut command: Command, role: &str, directory: &Path) -> Self {
+    fn with_command(mut command: Command, role: &str, directory: &Path) -> Self {
         command.env(ROLE, role).env(DIRECTORY, directory).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
-        let says = BufReader::new(child.stdout.take().unwrap());
-        Self { child, says }
+        let stdout = BufReader::new(child.stdout.take().unwrap());
+        Self { child, stdout }
     }
 
     fn signal(&self, signal: Signal) {
@@ -159,16 +166,16 @@ impl Player {
 
     fn line(&mut self) -> String {
         let mut line = String::new();
-        self.says.read_line(&mut line).unwrap();
+        self.stdout.read_line(&mut line).unwrap();
         line.trim_end().to_owned()
     }
 
-    fn go_on(&mut self) {
+    fn send_newline(&mut self) {
         self.child.stdin.as_mut().unwrap().write_all(b"\n").unwrap();
     }
 }
 
-impl Drop for Player {
+impl Drop for Worker {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -177,10 +184,11 @@ impl Drop for Player {
 
 const COUNTS: u64 = 40;
 
-/// Reads, waits and writes a number under the lock, again and again.
+/// Repeatedly increments a counter under the lock, with a delay between the read and the write.
 async fn count(directory: &Path) {
     let backend = backend(directory);
-    let (counter, tokens) = (directory.join("counter"), directory.join("tokens"));
+    let counter = directory.join("counter");
+    let tokens = directory.join("tokens");
     for _ in 0..COUNTS {
         let (claim, grant) = acquired(&backend, TTL).await;
         let number: u64 = fs::read_to_string(&counter).unwrap().parse().unwrap();
@@ -197,9 +205,9 @@ fn no_update_is_lost_between_processes() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("counter"), "0").unwrap();
     fs::write(directory.path().join("tokens"), "").unwrap();
-    let players: Vec<_> = (0..PROCESSES).map(|_| Player::new("count", directory.path())).collect();
-    for mut player in players {
-        assert!(player.child.wait().unwrap().success());
+    let workers: Vec<_> = (0..PROCESSES).map(|_| Worker::new("count", directory.path())).collect();
+    for mut worker in workers {
+        assert!(worker.child.wait().unwrap().success());
     }
     assert_eq!(fs::read_to_string(directory.path().join("counter")).unwrap(), (PROCESSES * COUNTS).to_string());
     let tokens = tokens(&directory);
@@ -212,37 +220,38 @@ fn tokens(directory: &TempDir) -> Vec<u64> {
     text.lines().map(|line| line.parse().unwrap()).collect()
 }
 
-/// Takes, extends and gives back the lock as fast as it can.
+/// Acquires, extends and releases the lock as fast as it can.
 async fn cycle(directory: &Path) {
     let backend = backend(directory);
     println!("begins");
     loop {
-        let (claim, grant) = acquired(&backend, LONG).await;
+        let (claim, grant) = acquired(&backend, LONG_TTL).await;
         println!("{}", grant.token);
-        backend.extend(&for_ttl(&claim, LONG * 2)).await.unwrap();
+        backend.extend(&for_ttl(&claim, LONG_TTL * 2)).await.unwrap();
         backend.release(&claim).await.unwrap();
     }
 }
 
 fn whatever_a_process_was_killed_at_the_lock_can_be_had_at_once() {
     const KILLS: usize = 8;
-    let (runtime, clock) = (runtime(), Clock::system());
-    // Each directory is new only once.
+    let runtime = runtime();
+    let clock = Clock::system();
+    // Several directories are needed to also kill a process while it creates one.
     for _ in 0..5 {
         let directory = tempfile::tempdir().unwrap();
         let backend = backend(directory.path());
         let mut last = 0;
         for _ in 0..KILLS {
-            let mut player = Player::new("cycle", directory.path());
-            assert_eq!(player.line(), "begins");
+            let mut worker = Worker::new("cycle", directory.path());
+            assert_eq!(worker.line(), "begins");
             runtime.block_on(async { tokio::time::sleep(Duration::from_micros(fastrand::u64(0..20_000))).await });
-            player.signal(Signal::SIGKILL);
+            worker.signal(Signal::SIGKILL);
             let killed = clock.now();
-            player.child.wait().unwrap();
-            let (claim, grant) = runtime.block_on(acquired(&backend, LONG));
-            is_within(&clock, killed, Duration::ZERO);
+            worker.child.wait().unwrap();
+            let (claim, grant) = runtime.block_on(acquired(&backend, LONG_TTL));
+            assert_within(&clock, killed, Duration::ZERO);
             let mut tokens = vec![last];
-            tokens.extend(player.says.by_ref().lines().map(|line| line.unwrap().parse::<u64>().unwrap()));
+            tokens.extend(worker.stdout.by_ref().lines().map(|line| line.unwrap().parse::<u64>().unwrap()));
             tokens.push(grant.token.as_u64());
             assert!(tokens.is_sorted_by(|one, next| one < next), "{tokens:?}");
             last = grant.token.as_u64();
@@ -255,13 +264,13 @@ fn whatever_a_process_was_killed_at_the_lock_can_be_had_at_once() {
     }
 }
 
-/// The additional long ttl is for a busy machine.
-fn is_within(clock: &Clock, since: BootTime, limit: Duration) {
+/// Allows one more TTL than `limit`, for a busy machine.
+fn assert_within(clock: &Clock, since: BootTime, limit: Duration) {
     let took = clock.now().since(since);
     assert!(took <= limit + TTL, "it took {took:?}");
 }
 
-/// Takes the lock, says so, and extends it when told.
+/// Acquires the lock and prints its token. After each line of input, it tries to extend and release the lock.
 async fn hold(directory: &Path) {
     let backend = backend(directory);
     let (claim, grant) = acquired(&backend, TTL).await;
@@ -275,33 +284,36 @@ async fn hold(directory: &Path) {
 
 fn a_holder_that_was_stopped_too_long_has_lost() {
     let directory = tempfile::tempdir().unwrap();
-    let (backend, clock) = (backend(directory.path()), Clock::system());
-    let mut player = Player::new("hold", directory.path());
-    let token: u64 = player.line().parse().unwrap();
-    player.signal(Signal::SIGSTOP);
+    let backend = backend(directory.path());
+    let clock = Clock::system();
+    let mut worker = Worker::new("hold", directory.path());
+    let token: u64 = worker.line().parse().unwrap();
+    worker.signal(Signal::SIGSTOP);
     let stopped = clock.now();
     let (claim, grant) = runtime().block_on(acquired(&backend, TTL));
-    is_within(&clock, stopped, TTL);
+    assert_within(&clock, stopped, TTL);
     assert!(grant.token.as_u64() > token);
-    player.signal(Signal::SIGCONT);
-    player.go_on();
-    assert_eq!(player.line(), "Lost");
-    assert_eq!(player.line(), "NotHeld");
+    worker.signal(Signal::SIGCONT);
+    worker.send_newline();
+    assert_eq!(worker.line(), "Lost");
+    assert_eq!(worker.line(), "NotHeld");
     let extension = runtime().block_on(backend.extend(&for_ttl(&claim, TTL * 4)));
     assert_eq!(extension.unwrap(), Extension::extended(TTL * 4));
 }
 
-/// Takes a lock and ends without giving it back.
+/// Acquires a lock, and exits without releasing it.
 async fn leave(directory: &Path) {
-    println!("{}", acquired(&backend(directory), LONG).await.1.token);
+    let backend = backend(directory);
+    let (_, grant) = acquired(&backend, LONG_TTL).await;
+    println!("{}", grant.token);
 }
 
 fn a_program_that_ends_leaves_no_lock_behind() {
     let directory = tempfile::tempdir().unwrap();
     for token in 1..=3 {
-        let mut player = Player::new("leave", directory.path());
-        assert_eq!(player.line(), token.to_string());
-        assert!(player.child.wait().unwrap().success());
+        let mut worker = Worker::new("leave", directory.path());
+        assert_eq!(worker.line(), token.to_string());
+        assert!(worker.child.wait().unwrap().success());
     }
 }
 
@@ -325,10 +337,10 @@ fn on_small_disk(role: &str) -> String {
     let mut command = Command::new("unshare");
     command.args(["-rm", "sh", "-c", r#"mount -t tmpfs -o size=256k none "$0" && exec "$1""#]);
     command.arg(directory.path()).arg(env::current_exe().unwrap());
-    Player::running(command, role, directory.path()).line()
+    Worker::with_command(command, role, directory.path()).line()
 }
 
 fn a_held_lock_outlives_a_full_disk() {
-    let told = on_small_disk("fill");
-    assert!(told.starts_with("Denied: cannot ") && told.ends_with("; free up disk space or quota"), "{told}");
+    let output = on_small_disk("fill");
+    assert!(output.starts_with("Denied: cannot ") && output.ends_with("; free up disk space or quota"), "{output}");
 }

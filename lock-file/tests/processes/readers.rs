@@ -12,10 +12,10 @@ use lock_file::FileBackend;
 use tokio::time::timeout;
 
 use super::users::OtherUser;
-use super::{LONG, Player, backend, for_ttl, on_small_disk, runtime};
+use super::{LONG_TTL, Worker, backend, for_ttl, on_small_disk, runtime};
 
 fn claim(mode: Mode) -> Claim {
-    let mut claim = Claim::new(LockName::new("a/b").unwrap(), LONG);
+    let mut claim = Claim::new(LockName::new("a/b").unwrap(), LONG_TTL);
     claim.mode = mode;
     claim.may_queue = true;
     claim
@@ -24,14 +24,20 @@ fn claim(mode: Mode) -> Claim {
 /// Sends one request, and updates the claim as the core does.
 async fn is_granted(backend: &FileBackend, claim: &mut Claim) -> bool {
     match claim.try_acquire_on(backend).await.unwrap() {
-        Attempt::Granted(grant) => (claim.token, claim.place) = (Some(grant.token), None),
-        Attempt::Contended(contention) => (claim.token, claim.place) = (None, contention.place),
+        Attempt::Granted(grant) => {
+            claim.token = Some(grant.token);
+            claim.place = None;
+        }
+        Attempt::Contended(contention) => {
+            claim.token = None;
+            claim.place = contention.place;
+        }
     }
     claim.token.is_some()
 }
 
 /// Runs a command for each line of its input, and prints the result.
-pub(crate) async fn obey(directory: &Path) {
+pub(crate) async fn run_commands(directory: &Path) {
     let backend = backend(directory);
     let mut reader = claim(Mode::Shared);
     for line in io::stdin().lines() {
@@ -50,19 +56,19 @@ pub(crate) async fn obey(directory: &Path) {
     }
 }
 
-fn succeeds(player: &mut Player, command: &str) -> bool {
-    writeln!(player.child.stdin.as_mut().unwrap(), "{command}").unwrap();
-    player.line().parse().unwrap()
+fn succeeds(worker: &mut Worker, command: &str) -> bool {
+    writeln!(worker.child.stdin.as_mut().unwrap(), "{command}").unwrap();
+    worker.line().parse().unwrap()
 }
 
-/// Checks that the watch of `waiter` returns when the last of `players` is killed, and that it is then granted.
-async fn is_granted_after_killing(backend: &FileBackend, mut waiter: Claim, players: Vec<Player>) {
+/// Checks that the watch of `waiter` returns when the last of `workers` is killed, and that it is then granted.
+async fn is_granted_after_killing(backend: &FileBackend, mut waiter: Claim, workers: Vec<Worker>) {
     assert!(!is_granted(backend, &mut waiter).await);
     let watched = waiter.clone();
     let mut watch = pin!(backend.watch(&watched, Watching::Turn));
-    for player in players {
+    for worker in workers {
         assert!(timeout(Duration::from_millis(100), &mut watch).await.is_err());
-        drop(player);
+        drop(worker);
     }
     timeout(Duration::from_secs(60), watch).await.unwrap();
     assert!(is_granted(backend, &mut waiter).await);
@@ -70,7 +76,7 @@ async fn is_granted_after_killing(backend: &FileBackend, mut waiter: Claim, play
 
 pub(crate) fn a_killed_reader_frees_its_share_immediately() {
     let directory = tempfile::tempdir().unwrap();
-    let mut readers = Vec::from_iter((0..3).map(|_| Player::new("read", directory.path())));
+    let mut readers = Vec::from_iter((0..3).map(|_| Worker::new("read", directory.path())));
     for reader in &mut readers {
         assert!(succeeds(reader, "acquire shared"));
     }
@@ -81,7 +87,8 @@ pub(crate) fn a_killed_reader_frees_its_share_immediately() {
 
 pub(crate) fn a_killed_writer_stops_blocking_readers() {
     let directory = tempfile::tempdir().unwrap();
-    let [mut reader, mut writer] = [(); 2].map(|()| Player::new("read", directory.path()));
+    let mut reader = Worker::new("read", directory.path());
+    let mut writer = Worker::new("read", directory.path());
     assert!(succeeds(&mut reader, "acquire shared"));
     assert!(!succeeds(&mut writer, "acquire exclusive"));
     runtime().block_on(is_granted_after_killing(&backend(directory.path()), claim(Mode::Shared), vec![writer]));
@@ -97,39 +104,40 @@ pub(crate) fn two_users_share_and_force_release_a_lock() {
         // This user creates the directories, so the other cannot remove its files.
         let mut own = claim(Mode::Shared);
         assert!(is_granted(&backend, &mut own).await);
-        let mut player = other.plays("read", directory.path());
-        assert!(succeeds(&mut player, "acquire shared") && succeeds(&mut player, "extend it"));
-        assert_eq!(backend.extend(&for_ttl(&own, LONG * 4)).await.unwrap(), Extension::extended(LONG * 4));
+        let mut worker = other.start("read", directory.path());
+        assert!(succeeds(&mut worker, "acquire shared") && succeeds(&mut worker, "extend it"));
+        assert_eq!(backend.extend(&for_ttl(&own, LONG_TTL * 4)).await.unwrap(), Extension::extended(LONG_TTL * 4));
         assert_eq!(backend.holders(&own.name).await.unwrap().len(), 2);
 
-        assert!(succeeds(&mut player, &format!("force-release {}", own.token.unwrap())));
+        assert!(succeeds(&mut worker, &format!("force-release {}", own.token.unwrap())));
         assert_eq!(backend.extend(&own).await.unwrap(), Extension::Lost);
-        assert!(succeeds(&mut player, "extend it"));
+        assert!(succeeds(&mut worker, "extend it"));
 
         let mut writer = claim(Mode::Exclusive);
         assert!(!is_granted(&backend, &mut writer).await);
-        assert!(!succeeds(&mut other.plays("read", directory.path()), "acquire shared"));
-        is_granted_after_killing(&backend, writer, vec![player]).await;
+        assert!(!succeeds(&mut other.start("read", directory.path()), "acquire shared"));
+        is_granted_after_killing(&backend, writer, vec![worker]).await;
     });
 }
 
 /// Fills the disk while two readers hold the lock.
 pub(crate) async fn fill(directory: &Path) {
     let backend = backend(directory);
-    let [mut one, mut other] = [Mode::Shared; 2].map(claim);
+    let mut one = claim(Mode::Shared);
+    let mut other = claim(Mode::Shared);
     assert!(is_granted(&backend, &mut one).await && is_granted(&backend, &mut other).await);
     let fill = || {
         let mut full = File::options().create(true).append(true).open(directory.join("full")).unwrap();
         while full.write_all(&[0; 1024]).is_ok() {}
     };
     fill();
-    let error = backend.extend(&for_ttl(&one, LONG * 2)).await.unwrap_err();
+    let error = backend.extend(&for_ttl(&one, LONG_TTL * 2)).await.unwrap_err();
     let holders = backend.holders(&one.name).await.unwrap();
-    assert!(holders.len() == 2 && holders.iter().all(|holder| holder.remaining.unwrap() < LONG * 3 / 2));
+    assert!(holders.len() == 2 && holders.iter().all(|holder| holder.remaining.unwrap() < LONG_TTL * 3 / 2));
     assert!(!is_granted(&backend, &mut claim(Mode::Exclusive)).await);
 
     fs::remove_file(directory.join("full")).unwrap();
-    assert_eq!(backend.extend(&for_ttl(&one, LONG * 2)).await.unwrap(), Extension::extended(LONG * 2));
+    assert_eq!(backend.extend(&for_ttl(&one, LONG_TTL * 2)).await.unwrap(), Extension::extended(LONG_TTL * 2));
     for reader in [&one, &other] {
         fill();
         assert_eq!(backend.release(reader).await.unwrap(), Release::Released);

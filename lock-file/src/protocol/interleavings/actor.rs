@@ -7,26 +7,34 @@ use std::time::Duration;
 
 use lock_core::{Attempt, Claim, Extension, FencingToken, LockName, Mode};
 
-use super::actor_directory::View;
-use super::invariants::{Belief, Sent};
+use super::actor_directory::ActorDirectory;
+use super::invariants::{CallStart, HeldLease};
 use super::mutant::Mutant;
-use super::scenario::{Begin, Call, Role, Scenario};
-use super::world::{Name, World, slot};
+use super::scenario::{Call, Initial, Role, Scenario};
+use super::world::{Name, World, grant_slot};
 use crate::liveness::clock_id::ClockId;
-use crate::liveness::life_file::{HolderLife, Subject};
+use crate::liveness::life_file::{LifeSlot, Subject};
 use crate::protocol::generation::Generation;
-use crate::protocol::group_lease::Cover;
+use crate::protocol::group_lease::GroupLease;
 use crate::protocol::record::Record;
-use crate::protocol::{Ask, acquire, extend, force_release, release};
+use crate::protocol::{Request, acquire, extend, force_release, release};
 
-pub(super) struct Lab {
+/// The result that a newcomer's acquire must have.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Expected {
+    Granted,
+    Refused,
+}
+
+/// A scenario, and the variant of the protocol that runs it.
+pub(super) struct Model {
     pub(super) scenario: Scenario,
     pub(super) mutant: Option<Mutant>,
     clock_id: ClockId,
     name: LockName,
 }
 
-impl Lab {
+impl Model {
     pub(super) fn new(scenario: Scenario, mutant: Option<Mutant>) -> Self {
         let clock_id = ClockId { host: String::new(), boot: String::new(), time_namespace: 0 };
         Self { scenario, mutant, clock_id, name: LockName::new("a").unwrap() }
@@ -41,139 +49,165 @@ impl Lab {
 
     /// Returns the world before the first step.
     pub(super) fn world(&self) -> World {
-        // One more actor comes when the others are done.
+        // The additional actor is the newcomer.
         let mut world = World::new(self.scenario.actors.len() + 1);
-        let holders = match self.scenario.begin {
-            Begin::Empty => return world,
-            Begin::Free => 0,
-            Begin::Held => 1,
-            Begin::Shared(readers) => readers,
+        let holders = match self.scenario.initial {
+            Initial::Empty => return world,
+            Initial::Free => 0,
+            Initial::Held => 1,
+            Initial::Shared(readers) => readers,
         };
+
         let free = |token: u64| Record::free(&self.name, Generation(token), Generation(token + 1), &self.clock_id);
         let mut highest = free(0);
-        let mut cover = Cover::new(Generation(1), world.now());
+        let mut lease = GroupLease::new(Generation(1), world.now());
         for (actor, token) in (0..holders).zip(1..) {
             let role = self.scenario.role(actor);
             let claim = self.claim(actor, role);
-            let life = HolderLife { file: String::new(), slot: slot(actor, false).try_into().unwrap() };
-            highest = free(token).granted(&claim, world.now(), life);
-            world.keep(slot(actor, false), role.ttl());
-            world.beliefs.grant(actor, Belief { token, until: role.ttl(), is_reader: role.is_reader() }, 0, 0);
+            let life = LifeSlot { file: String::new(), slot: grant_slot(actor).try_into().unwrap() };
+            highest = free(token).with_grant(&claim, world.now(), life);
+            world.add_deadline(grant_slot(actor), role.ttl());
+            let held = HeldLease { token, until: role.ttl(), is_reader: role.is_reader() };
+            world.invariants.grant(actor, held, Generation::FIRST.as_u64(), world.ticks);
             if role.is_reader() {
                 world.add_entry(actor, Subject::Grant(claim.owner), highest);
-                cover = cover.until(world.now() + claim.ttl);
-                highest = cover.on(free(token), world.now());
+                lease = lease.extended_to(world.now() + claim.ttl);
+                highest = lease.stored_in(free(token), world.now());
             }
         }
         world.put(0, Name::Record(highest.generation), highest);
-        world.ticks = u64::from(matches!(self.scenario.begin, Begin::Shared(_)));
+        if let Initial::Shared(_) = self.scenario.initial {
+            world.ticks = 1;
+        }
         world
     }
 
-    pub(super) async fn act(&self, view: View, calls: &[Call]) {
-        let (world, actor) = (&view.world, view.actor);
-        let asked = Cell::new(0);
-        let released = || {
-            asked.set(asked.get() + 1);
-            let is_blind = view.mutant == Some(Mutant::IgnoresItsRelease) && asked.get() > 1;
-            !is_blind && world.borrow().is_released(actor)
+    pub(super) async fn run_actor(&self, directory: ActorDirectory, calls: &[Call]) {
+        let world = &directory.world;
+        let actor = directory.actor;
+        let release_checks = Cell::new(0);
+        let is_released = || {
+            release_checks.set(release_checks.get() + 1);
+            // This mutant checks for a release before it links its record, but not afterwards.
+            if directory.mutant == Some(Mutant::IgnoresItsRelease) && release_checks.get() > 1 {
+                return false;
+            }
+            world.borrow().is_released(actor)
         };
-        let mut claim = self.claim(actor, view.role);
+
+        let mut claim = self.claim(actor, directory.role);
         for call in calls {
-            let mut sent = view.send(*call).await;
+            let mut start = directory.start_call(*call).await;
             claim.may_queue = *call == Call::Wait;
             if let Call::AcquireAbove(token) = *call {
                 claim.above = Some(FencingToken::new(token).unwrap());
-                view.above.set(token);
-                sent.above = sent.above.max(token);
+                directory.above.set(token);
+                start.above = start.above.max(token);
             }
-            let ask = Ask { claim: &claim, clock_id: &self.clock_id, released: &released, ended: &|| () };
+            let request =
+                Request { claim: &claim, clock_id: &self.clock_id, is_released: &is_released, on_grant_ended: &|| () };
             match *call {
                 Call::Acquire | Call::AcquireAbove(_) | Call::Wait => {
-                    let attempt = acquire(&view, &ask).await.ok();
-                    self.note_attempt(&view, sent, attempt.as_ref());
+                    let attempt = acquire(&directory, &request).await.ok();
+                    self.check_attempt(&directory, start, attempt.as_ref());
                     claim.place =
                         if let Some(Attempt::Contended(contention)) = attempt { contention.place } else { None };
                 }
                 Call::Extend => {
-                    let extension = extend(&view, &ask).await.unwrap();
-                    Self::note_extension(&view, sent, &extension);
+                    let extension = extend(&directory, &request).await.unwrap();
+                    Self::check_extension(&directory, start, &extension);
                 }
                 Call::Release => {
-                    world.borrow_mut().beliefs.forget(actor);
-                    release(&view, &claim, &self.clock_id).await.unwrap();
+                    world.borrow_mut().invariants.forget(actor);
+                    release(&directory, &claim, &self.clock_id).await.unwrap();
                 }
                 Call::ForceRelease => {
-                    force_release(&view, &claim.name, None, &self.clock_id).await.unwrap();
+                    force_release(&directory, &claim.name, None, &self.clock_id).await.unwrap();
                 }
                 Call::ForceReleaseToken(token) => {
-                    force_release(&view, &claim.name, FencingToken::new(token).ok(), &self.clock_id).await.unwrap();
+                    force_release(&directory, &claim.name, FencingToken::new(token).ok(), &self.clock_id)
+                        .await
+                        .unwrap();
                 }
                 Call::MarkReleased => {
                     world.borrow_mut().mark_released(0);
-                    world.borrow_mut().beliefs.forget(0);
+                    world.borrow_mut().invariants.forget(0);
                 }
             }
             world.borrow_mut().calls += 1;
         }
     }
 
-    fn note_attempt(&self, view: &View, sent: Sent, attempt: Option<&Attempt>) {
-        let mut world = view.world.borrow_mut();
-        let (ticks, is_released) = (world.ticks, world.is_released(view.actor));
-        let beliefs = &mut world.beliefs;
+    fn check_attempt(&self, directory: &ActorDirectory, start: CallStart, attempt: Option<&Attempt>) {
+        let mut world = directory.world.borrow_mut();
+        let ticks = world.ticks;
+        let is_released = world.is_released(directory.actor);
+        let invariants = &mut world.invariants;
         match attempt {
             Some(Attempt::Granted(grant)) => {
-                beliefs.check(!is_released, "a claim was granted after its release");
-                let overtakes = sent.was_behind && beliefs.has_waiting_writer(ticks);
-                beliefs.check(!overtakes, "a reader overtakes a waiting writer");
-                let until = sent.ticks + grant.ttl.as_secs();
-                let belief = Belief { token: grant.token.as_u64(), until, is_reader: view.role.is_reader() };
-                beliefs.grant(view.actor, belief, sent.above, ticks);
+                invariants.check(!is_released, "a claim was granted after its release");
+                let overtakes = start.was_behind_writer && invariants.has_waiting_writer(ticks);
+                invariants.check(!overtakes, "a reader overtakes a waiting writer");
+                let until = start.ticks + grant.ttl.as_secs();
+                let held = HeldLease { token: grant.token.as_u64(), until, is_reader: directory.role.is_reader() };
+                invariants.grant(directory.actor, held, start.above, ticks);
             }
             Some(Attempt::Contended(contention)) if contention.place.is_some() => {
-                beliefs.wait(view.actor, sent.ticks + view.role.ttl());
+                invariants.wait(directory.actor, start.ticks + directory.role.ttl());
             }
             _ => {
                 let has_writer = (0..self.scenario.actors.len()).any(|actor| !self.scenario.role(actor).is_reader());
-                beliefs.check(has_writer, "a reader is refused without a writer");
+                invariants.check(has_writer, "a reader is refused without a writer");
             }
         }
     }
 
-    fn note_extension(view: &View, sent: Sent, extension: &Extension) {
-        let mut world = view.world.borrow_mut();
+    fn check_extension(directory: &ActorDirectory, start: CallStart, extension: &Extension) {
+        let mut world = directory.world.borrow_mut();
         let ticks = world.ticks;
-        let beliefs = &mut world.beliefs;
+        let invariants = &mut world.invariants;
         match extension {
             Extension::Extended { ttl, .. } => {
-                beliefs.check(!sent.had_ended, "an ended reader is extended");
-                beliefs.extend(view.actor, sent.ticks + ttl.as_secs(), ticks);
+                invariants.check(!start.had_ended, "an ended reader is extended");
+                invariants.extend(directory.actor, start.ticks + ttl.as_secs(), ticks);
             }
             Extension::Lost => {
-                let is_spurious = view.role.is_reader() && beliefs.holds(view.actor, ticks) && !view.saw_nothing.get();
-                beliefs.check(!is_spurious, "a reader loses its grant early");
-                beliefs.forget(view.actor);
+                let is_spurious = directory.role.is_reader()
+                    && invariants.holds(directory.actor, ticks)
+                    && !directory.had_empty_listing.get();
+                invariants.check(!is_spurious, "a reader loses its grant early");
+                invariants.forget(directory.actor);
             }
         }
     }
 
-    /// Checks that a newcomer gets a new token if the lock `is_free`, and is refused otherwise. No other actor runs.
-    pub(super) fn send_newcomer(&self, world: World, role: Role, is_free: bool) -> Result<(), &'static str> {
-        let (above, actor) = (world.beliefs.highest_token, self.scenario.actors.len());
-        let view = View::new(Rc::new(RefCell::new(world)), actor, role, None);
+    /// Runs a newcomer's acquire while no other actor runs, and checks its result. A grant must have a new token.
+    pub(super) fn check_newcomer(&self, world: World, role: Role, expected: Expected) -> Result<(), &'static str> {
+        let highest_token = world.invariants.highest_token;
+        let actor = self.scenario.actors.len();
+        let directory = ActorDirectory::new(Rc::new(RefCell::new(world)), actor, role, None);
         let claim = self.claim(actor, role);
-        let ask = Ask { claim: &claim, clock_id: &self.clock_id, released: &|| false, ended: &|| () };
-        let mut newcomer = Box::pin(acquire(&view, &ask));
-        loop {
-            return match newcomer.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-                Poll::Pending => continue,
-                Poll::Ready(Ok(Attempt::Granted(_))) if !is_free => Err("a newcomer gets a held lock"),
-                Poll::Ready(Ok(Attempt::Granted(grant))) if grant.token.as_u64() > above => Ok(()),
-                Poll::Ready(Ok(Attempt::Granted(_))) => Err("a newcomer's token is not new"),
-                Poll::Ready(_) if is_free => Err("a newcomer does not get the lock"),
-                Poll::Ready(_) => Ok(()),
+        let request =
+            Request { claim: &claim, clock_id: &self.clock_id, is_released: &|| false, on_grant_ended: &|| () };
+        let mut newcomer = Box::pin(acquire(&directory, &request));
+        let result = loop {
+            if let Poll::Ready(result) = newcomer.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+                break result;
+            }
+        };
+
+        let Ok(Attempt::Granted(grant)) = result else {
+            return match expected {
+                Expected::Granted => Err("a newcomer does not get the lock"),
+                Expected::Refused => Ok(()),
             };
+        };
+        if expected == Expected::Refused {
+            return Err("a newcomer gets a held lock");
         }
+        if grant.token.as_u64() <= highest_token {
+            return Err("a newcomer's token is not new");
+        }
+        Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! The directory as seen by one actor, which may get the steps wrong.
+//! Implements [`Directory`] on the model for one actor, and injects the flaw of a [`Mutant`].
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -9,38 +9,51 @@ use std::time::Duration;
 
 use lock_core::{BootTime, Error, ErrorKind, OwnerId, Result};
 
-use super::invariants::Sent;
+use super::invariants::CallStart;
 use super::mutant::Mutant;
+use super::record_filter::RecordFilter;
 use super::scenario::{Call, Role};
-use super::world::{File, Name, World, essence, slot};
-use crate::liveness::life_file::{HolderLife, Subject};
-use crate::protocol::directory::Directory;
+use super::world::{FileId, Name, NameKind, World, grant_slot, intent_slot, relevant_fields};
+use crate::liveness::life_file::{LifeSlot, Subject};
+use crate::protocol::directory::{Directory, OpenRecord, StoredEntry, SyncScope};
 use crate::protocol::entry_name::EntryName;
 use crate::protocol::generation::Generation;
-use crate::protocol::group_lease::Cover;
-use crate::protocol::record::{Damage, Granted, Record};
+use crate::protocol::record::{Record, StoredGrant};
 
 /// The directory as one actor sees it.
-pub(super) struct View {
+pub(super) struct ActorDirectory {
     pub(super) world: Rc<RefCell<World>>,
     pub(super) actor: usize,
     pub(super) mutant: Option<Mutant>,
     pub(super) role: Role,
-    /// The call that is under way.
+    /// The call that is running.
     pub(super) call: Cell<Call>,
+    /// The token that the actor's grant has to exceed.
     pub(super) above: Cell<u64>,
     /// Whether a listing has missed every record, which makes the lock look new.
-    pub(super) saw_nothing: Cell<bool>,
-    listed: RefCell<Vec<Generation>>,
-    opened: Cell<bool>,
-    read_early: Cell<Option<Option<u64>>>,
-    linked: Cell<Option<Generation>>,
-    removed: Cell<usize>,
-    prolonged: Cell<bool>,
-    until: Cell<u64>,
+    pub(super) had_empty_listing: Cell<bool>,
+    earlier: EarlierSteps,
 }
 
-impl View {
+/// What mutants remember of an actor's earlier steps, in order to skip or reorder later ones.
+#[derive(Default)]
+struct EarlierSteps {
+    listing: RefCell<Vec<Generation>>,
+    has_opened: Cell<bool>,
+    early_read: Cell<Option<EarlyRead>>,
+    linked_grant: Cell<Option<Generation>>,
+    removals: Cell<usize>,
+    has_extended: Cell<bool>,
+    deadline: Cell<u64>,
+}
+
+/// The holder's deadline, as [`Mutant::ReadsTheDeadlineBeforeTheClock`] has read it during a listing.
+#[derive(Clone, Copy, Hash)]
+struct EarlyRead {
+    until: Option<u64>,
+}
+
+impl ActorDirectory {
     pub(super) fn new(world: Rc<RefCell<World>>, actor: usize, role: Role, mutant: Option<Mutant>) -> Self {
         Self {
             world,
@@ -49,63 +62,26 @@ impl View {
             role,
             call: Cell::new(Call::Acquire),
             above: Cell::default(),
-            saw_nothing: Cell::default(),
-            listed: RefCell::default(),
-            opened: Cell::default(),
-            read_early: Cell::default(),
-            linked: Cell::default(),
-            removed: Cell::default(),
-            prolonged: Cell::default(),
-            until: Cell::default(),
+            had_empty_listing: Cell::default(),
+            earlier: EarlierSteps::default(),
         }
     }
 
     /// Begins a call, and returns what was true at that moment.
-    pub(super) async fn send(&self, call: Call) -> Sent {
+    pub(super) async fn start_call(&self, call: Call) -> CallStart {
         self.call.set(call);
-        self.step(|world| world.beliefs.sent(self.actor, self.role.is_reader(), world.ticks), |sent| *sent).await
+        self.step(|world| world.invariants.call_start(self.actor, self.role.is_reader(), world.ticks)).await
     }
 
-    /// Returns a record as this actor understands it.
-    fn interpret(&self, mut record: Record) -> Record {
-        if self.is(Mutant::TakesAHigherNumberAtOnce) {
-            record.next = record.next.max(Generation(self.above.get() + 1));
-        }
-        let boot = BootTime::from_boot(Duration::ZERO);
-        let cover = Cover::of(&record, boot, &record.clock_id);
-        let sees_a_cover = match self.call.get() {
-            Call::Release => self.is(Mutant::ReleaseIgnoresTheHighestRecord),
-            Call::Extend => self.is(Mutant::ExtensionIgnoresTheHighestRecord),
-            _ => false,
-        };
-        if sees_a_cover && cover.is_none() {
-            return Cover::new(Generation::FIRST, self.world.borrow().now() + Duration::from_secs(1)).on(record, boot);
-        }
-        if let (Some(cover), true) = (cover, self.is(Mutant::ShortTtlShortensTheGroup)) {
-            return Cover { deadline: boot, ..cover }.on(record, boot);
-        }
-        if let Some(grant) = &mut record.grant
-            && (self.role == Role::OldWriter || self.is(Mutant::SharedIsTreatedAsExclusive))
-        {
-            grant.about.label = None;
-        }
-        record
-    }
-
-    /// Returns a record as this actor writes it.
-    fn to_write(&self, record: &Record) -> Record {
-        let boot = BootTime::from_boot(Duration::ZERO);
-        match (Cover::of(record, boot, &record.clock_id), self.mutant) {
-            (Some(cover), Some(Mutant::NoPlaceholder)) => Cover { deadline: boot, ..cover }.on(record.clone(), boot),
-            (Some(cover), Some(Mutant::StaleEntriesAreReused)) => {
-                Cover { first: Generation::FIRST, ..cover }.on(record.clone(), boot)
-            }
-            _ => record.clone(),
-        }
+    fn record_filter(&self, now: BootTime) -> RecordFilter {
+        RecordFilter { role: self.role, mutant: self.mutant, call: self.call.get(), above: self.above.get(), now }
     }
 
     fn slot(&self, subject: Subject) -> usize {
-        slot(self.actor, matches!(subject, Subject::Intent(_)))
+        match subject {
+            Subject::Grant(_) => grant_slot(self.actor),
+            Subject::Intent(_) => intent_slot(self.actor),
+        }
     }
 
     fn trusts_its_read(&self) -> bool {
@@ -116,68 +92,97 @@ impl View {
         self.mutant == Some(mutant)
     }
 
-    /// Lets the others act, then does one thing in the world and notes its answer.
-    async fn step<T, N: Hash>(&self, act: impl FnOnce(&mut World) -> T, note: impl FnOnce(&T) -> N) -> T {
-        let mut waited = false;
-        poll_fn(|_| if std::mem::replace(&mut waited, true) { Poll::Ready(()) } else { Poll::Pending }).await;
+    /// Lets the other actors run, and then applies `action` atomically. Its result is added to the actor's history.
+    async fn step<T: Hash>(&self, action: impl FnOnce(&mut World) -> T) -> T {
+        yield_once().await;
         let mut world = self.world.borrow_mut();
-        let answer = act(&mut world);
-        world.note(self.actor, note(&answer));
-        answer
+        let result = action(&mut world);
+        world.add_to_history(self.actor, &result);
+        result
+    }
+
+    /// Like [`step`](Self::step), for reading a file. Only the relevant fields become a part of the history.
+    async fn read_step(&self, name: Name) -> Option<(FileId, Record)> {
+        yield_once().await;
+        let mut world = self.world.borrow_mut();
+        let read = world.read(name);
+        world.add_to_history(self.actor, read.as_ref().map(|(file, record)| (*file, relevant_fields(record))));
+        read
+    }
+
+    fn read_deadline_early(&self, world: &World, listed: &[Generation]) -> Option<EarlyRead> {
+        if !self.is(Mutant::ReadsTheDeadlineBeforeTheClock) {
+            return None;
+        }
+        let (_, highest) = world.read(Name::Record(*listed.last()?))?;
+        Some(EarlyRead { until: world.deadline_of(slot_of(&highest.grant?)) })
     }
 }
 
 /// The slot of a grant.
-fn holder(grant: &Granted) -> usize {
+fn slot_of(grant: &StoredGrant) -> usize {
     grant.life.as_ref().unwrap().slot.try_into().unwrap()
 }
 
-fn noted(read: &Option<(File, Record)>) -> Option<impl Hash + use<>> {
-    read.as_ref().map(|(file, record)| (*file, essence(record)))
+async fn yield_once() {
+    let mut has_yielded = false;
+    poll_fn(|_| {
+        if has_yielded {
+            return Poll::Ready(());
+        }
+        has_yielded = true;
+        Poll::Pending
+    })
+    .await;
 }
 
-impl Directory for View {
-    type File = File;
+impl Directory for ActorDirectory {
+    type File = FileId;
 
     async fn list(&self) -> Result<Vec<Generation>> {
-        if self.opened.take() && self.trusts_its_read() {
-            return Ok(self.listed.borrow().clone());
+        let has_opened = self.earlier.has_opened.take();
+        if has_opened && self.trusts_its_read() {
+            return Ok(self.earlier.listing.borrow().clone());
         }
         let skips_listing = self.is(Mutant::ListsOnlyOnce) || self.is(Mutant::ReaderKeepsAStaleToken);
-        if let (true, Some(own)) = (skips_listing, self.linked.take()) {
-            let mut listed = self.listed.borrow().clone();
+        let linked_grant = self.earlier.linked_grant.take();
+        if skips_listing && let Some(own) = linked_grant {
+            let mut listed = self.earlier.listing.borrow().clone();
             listed.push(own);
             return Ok(listed);
         }
-        self.step(|world| world.begin_listing(self.actor, false), |()| ()).await;
+
+        self.step(|world| world.begin_listing(self.actor, NameKind::Record)).await;
         let end = |world: &mut World| {
             let mut listed = Vec::from_iter(world.end_listing(self.actor).filter_map(Name::generation));
             if self.is(Mutant::ReaderTokensStartAtZero) && self.role.is_reader() {
-                listed.retain(|it| world.names.get(&Name::Record(*it)).is_some_and(|file| file.0 == self.actor));
+                let is_own = |name: Name| world.names.get(&name).is_some_and(|file| file.creator == self.actor);
+                listed.retain(|generation| is_own(Name::Record(*generation)));
             }
-            let is_early = self.is(Mutant::ReadsTheDeadlineBeforeTheClock);
-            let read = listed.last().filter(|_| is_early).and_then(|highest| world.read(Name::Record(*highest)));
-            let early = read.and_then(|(_, record)| record.grant).map(|grant| world.kept_until(holder(&grant)));
+            let early = self.read_deadline_early(world, &listed);
             (listed, early)
         };
-        let (listed, early) = self.step(end, Clone::clone).await;
-        self.saw_nothing.set(self.saw_nothing.get() || listed.is_empty());
-        self.listed.replace(listed.clone());
-        self.read_early.set(early);
+        let (listed, early) = self.step(end).await;
+        if listed.is_empty() {
+            self.had_empty_listing.set(true);
+        }
+        self.earlier.listing.replace(listed.clone());
+        self.earlier.early_read.set(early);
         Ok(listed)
     }
 
     async fn now(&self) -> BootTime {
-        if self.is(Mutant::ExtendsWhateverTheClockSays) && self.prolonged.take() {
+        if self.is(Mutant::ExtendsAfterExpiry) && self.earlier.has_extended.take() {
             return BootTime::from_boot(Duration::ZERO);
         }
-        self.step(|world| world.now(), |now| *now).await
+        self.step(|world| world.now()).await
     }
 
-    async fn open(&self, generation: Generation) -> Result<Option<(File, Result<Record, Damage>)>> {
-        let read = self.step(|world| world.read(Name::Record(generation)), noted).await;
-        self.opened.set(read.is_some());
-        Ok(read.map(|(file, record)| (file, Ok(self.interpret(record)))))
+    async fn open(&self, generation: Generation) -> Result<Option<OpenRecord<FileId>>> {
+        let read = self.read_step(Name::Record(generation)).await;
+        self.earlier.has_opened.set(read.is_some());
+        let filter = self.record_filter(self.world.borrow().now());
+        Ok(read.map(|(file, record)| OpenRecord { file, record: Ok(filter.on_read(record)) }))
     }
 
     async fn link(&self, record: &Record) -> Result<bool> {
@@ -190,116 +195,122 @@ impl Directory for View {
                 world.names.retain(|name, _| name.generation().is_none());
                 return true;
             }
-            world.put(self.actor, name, self.to_write(record));
+            world.put(self.actor, name, self.record_filter(world.now()).on_write(record));
             let is_highest = world.names.keys().filter_map(|name| name.generation()).max() == Some(record.generation);
             match self.call.get() {
-                Call::ForceRelease => world.beliefs.end_below(record.generation.0, is_highest),
-                Call::ForceReleaseToken(token) if is_highest => world.beliefs.end_token(token),
-                _ if record.grant.is_some() => world.beliefs.note_link(self.actor, record.generation.0),
+                Call::ForceRelease => world.invariants.end_below(record.generation.as_u64(), is_highest),
+                Call::ForceReleaseToken(token) if is_highest => world.invariants.end_token(token),
+                _ if record.grant.is_some() => world.invariants.record_link(self.actor, record.generation.as_u64()),
                 _ => {}
             }
             true
         };
-        let is_linked = self.step(link, |is_linked| *is_linked).await;
+        let is_linked = self.step(link).await;
         if !is_linked && record.grant.is_some() && self.is(Mutant::OutbidReaderGivesUp) {
             return Err(Error::new(ErrorKind::Unavailable, "outbid"));
         }
-        if is_linked && self.is(Mutant::LinksBeforeTheKernelKnows) {
-            self.step(|world| world.keep(slot(self.actor, false), self.until.get()), |()| ()).await;
+        if is_linked && self.is(Mutant::LinksBeforePublishingTheDeadline) {
+            self.step(|world| world.add_deadline(grant_slot(self.actor), self.earlier.deadline.get())).await;
         }
-        self.linked.set(record.grant.as_ref().filter(|_| is_linked).map(|_| record.generation));
-        self.removed.set(0);
+        let is_grant = is_linked && record.grant.is_some();
+        self.earlier.linked_grant.set(if is_grant { Some(record.generation) } else { None });
+        self.earlier.removals.set(0);
         Ok(is_linked)
     }
 
-    async fn begin(&self, subject: Subject, deadline: BootTime) -> Result<HolderLife> {
-        self.until.set(deadline.since_boot().as_secs());
+    async fn publish_deadline(&self, subject: Subject, deadline: BootTime) -> Result<LifeSlot> {
+        self.earlier.deadline.set(deadline.since_boot().as_secs());
         if self.is(Mutant::AttemptClearsTheIntent) && matches!(subject, Subject::Grant(_)) {
-            self.step(|world| world.keep_only(slot(self.actor, true), None), |()| ()).await;
+            self.step(|world| world.clear_slot(intent_slot(self.actor))).await;
         }
-        if !self.is(Mutant::LinksBeforeTheKernelKnows) {
-            self.prolong(subject, deadline).await?;
+        if !self.is(Mutant::LinksBeforePublishingTheDeadline) {
+            self.extend_deadline(subject, deadline).await?;
         }
-        Ok(HolderLife { file: String::new(), slot: self.slot(subject).try_into().unwrap() })
+        Ok(LifeSlot { file: String::new(), slot: self.slot(subject).try_into().unwrap() })
     }
 
-    async fn prolong(&self, subject: Subject, deadline: BootTime) -> Result<bool> {
-        let (own, until) = (self.slot(subject), deadline.since_boot().as_secs());
-        if self.is(Mutant::LetsGoToMoveTheDeadline) {
-            self.step(|world| world.keep_only(own, None), |()| ()).await;
+    async fn extend_deadline(&self, subject: Subject, deadline: BootTime) -> Result<bool> {
+        let own = self.slot(subject);
+        let until = deadline.since_boot().as_secs();
+        if self.is(Mutant::RemovesTheOldDeadlineFirst) {
+            self.step(|world| world.clear_slot(own)).await;
         }
-        let is_first = self.world.borrow().kept_until(own).is_none();
-        self.step(|world| world.keep(own, until), |()| ()).await;
+        let is_first = self.world.borrow().deadline_of(own).is_none();
+        self.step(|world| world.add_deadline(own, until)).await;
         if !is_first {
-            self.step(|world| world.keep_only(own, Some(until)), |()| ()).await;
+            self.step(|world| world.remove_other_deadlines(own, until)).await;
         }
         if self.is(Mutant::ExtensionRenewsOtherReaders) {
             self.world.borrow_mut().renew_all(until);
         }
-        self.prolonged.set(true);
+        self.earlier.has_extended.set(true);
         Ok(true)
     }
 
-    async fn end(&self, subject: Subject) {
+    async fn remove_deadline(&self, subject: Subject) {
         if !self.is(Mutant::IntentIsLeftBehind) || matches!(subject, Subject::Grant(_)) {
-            self.step(|world| world.keep_only(self.slot(subject), None), |()| ()).await;
+            self.step(|world| world.clear_slot(self.slot(subject))).await;
         }
     }
 
-    async fn deadline(&self, grant: &Granted) -> Result<Option<BootTime>> {
+    async fn read_deadline(&self, grant: &StoredGrant) -> Result<Option<BootTime>> {
         if grant.life.is_none() {
             return Ok(Some(grant.deadline));
         }
-        let early = self.read_early.take();
-        let until = self.step(|world| early.unwrap_or_else(|| world.kept_until(holder(grant))), |until| *until).await;
+        let early = self.earlier.early_read.take();
+        let read = |world: &mut World| match early {
+            Some(EarlyRead { until }) => until,
+            None => world.deadline_of(slot_of(grant)),
+        };
+        let until = self.step(read).await;
         Ok(until.map(|until| BootTime::from_boot(Duration::from_secs(until))))
     }
 
-    async fn leads_to(&self, generation: Generation, file: &File) -> Result<bool> {
-        if self.is(Mutant::LooksNotAgainAtThePredecessor)
+    async fn is_same_file(&self, generation: Generation, file: &FileId) -> Result<bool> {
+        if self.is(Mutant::SkipsThePredecessorCheck)
             || self.is(Mutant::ReaderKeepsAStaleToken)
             || self.trusts_its_read()
         {
             return Ok(true);
         }
-        Ok(self.step(|world| world.names.get(&Name::Record(generation)) == Some(file), |is| *is).await)
+        Ok(self.step(|world| world.names.get(&Name::Record(generation)) == Some(file)).await)
     }
 
-    async fn free(&self, generation: Generation, owner: OwnerId) -> Result<bool> {
-        let free = |world: &mut World| {
-            let freed = world.free(generation, owner);
+    async fn mark_free(&self, generation: Generation, owner: OwnerId) -> Result<bool> {
+        let mark_free = |world: &mut World| {
+            let freed = world.mark_free(generation, owner);
             if freed && self.is(Mutant::RemovesItsRecordToReleaseIt) {
                 world.remove(Name::Record(generation));
             }
             freed
         };
-        let freed = self.step(free, |freed| *freed).await;
-        self.step(|world| world.keep_only(slot(self.actor, false), None), |()| ()).await;
+        let freed = self.step(mark_free).await;
+        self.step(|world| world.clear_slot(grant_slot(self.actor))).await;
         Ok(freed)
     }
 
-    async fn persist(&self, _itself: bool) -> Result<()> {
+    async fn sync(&self, _scope: SyncScope) -> Result<()> {
         Ok(())
     }
 
-    async fn reserve(&self, _generation: Generation, _itself: bool) -> Result<()> {
+    async fn reserve_tokens(&self, _generation: Generation, _scope: SyncScope) -> Result<()> {
         Ok(())
     }
 
-    async fn remove(&self, generation: Generation) {
-        let mut generation = generation;
+    async fn remove(&self, mut generation: Generation) {
         if self.is(Mutant::RemovesTheHighestFirst) {
-            let listed = self.listed.borrow();
-            // The last one listed is the own.
-            generation = listed[listed.len() - 2 - self.removed.replace(self.removed.get() + 1)];
+            // Count down from the record below the actor's own, which is the last in the listing.
+            let removals = self.earlier.removals.get();
+            generation = *self.earlier.listing.borrow().iter().rev().nth(1 + removals).unwrap();
+            self.earlier.removals.set(removals + 1);
         }
-        self.step(|world| world.remove(Name::Record(generation)), |()| ()).await;
+        self.step(|world| world.remove(Name::Record(generation))).await;
     }
 
     async fn list_entries(&self) -> Result<Vec<EntryName>> {
-        self.step(|world| world.begin_listing(self.actor, true), |()| ()).await;
+        self.step(|world| world.begin_listing(self.actor, NameKind::Entry)).await;
         let end = |world: &mut World| Vec::from_iter(world.end_listing(self.actor).filter_map(Name::entry));
-        let mut names = self.step(end, Clone::clone).await;
+        let mut names = self.step(end).await;
         let has_intent = names.iter().any(|name| !name.is_reader());
         match (self.mutant, self.call.get()) {
             (Some(Mutant::FirstReaderOutFreesTheLock), Call::Release) => names.clear(),
@@ -310,12 +321,15 @@ impl Directory for View {
         Ok(names)
     }
 
-    async fn read_entry(&self, name: &EntryName) -> Result<Option<Result<Record, Damage>>> {
-        Ok(self.step(|world| world.read(Name::Entry(*name)), noted).await.map(|(_, record)| Ok(record)))
+    async fn read_entry(&self, name: &EntryName) -> Result<StoredEntry> {
+        match self.read_step(Name::Entry(*name)).await {
+            Some((_, record)) => Ok(StoredEntry::Valid(record)),
+            None => Ok(StoredEntry::Missing),
+        }
     }
 
     async fn add_entry(&self, subject: Subject, record: &Record) -> Result<EntryName> {
-        Ok(self.step(|world| world.add_entry(self.actor, subject, record.clone()), |name| *name).await)
+        Ok(self.step(|world| world.add_entry(self.actor, subject, record.clone())).await)
     }
 
     async fn confirm_entry(&self, _name: &EntryName) -> Result<()> {
@@ -323,7 +337,7 @@ impl Directory for View {
     }
 
     async fn remove_entry(&self, name: &EntryName) {
-        self.step(|world| world.remove(Name::Entry(*name)), |()| ()).await;
+        self.step(|world| world.remove(Name::Entry(*name))).await;
     }
 
     fn back_off(&self, round: usize, _limit: Duration) {

@@ -1,23 +1,24 @@
-//! What the actors believe of their locks, and the properties that this must satisfy.
+//! Tracks the leases that the actors' calls have returned, and checks the lock's invariants on them.
 
 use std::collections::BTreeMap;
 
 #[derive(Clone, Default, Hash)]
-pub(super) struct Beliefs {
-    holders: BTreeMap<usize, Belief>,
+pub(super) struct Invariants {
+    holders: BTreeMap<usize, HeldLease>,
     /// Until when each waiting writer blocks new readers.
     waiting: BTreeMap<usize, u64>,
-    /// The last generation that each actor linked for itself, and the last of these that was force-released.
+    /// The last generation that each actor linked for itself.
     linked: BTreeMap<usize, u64>,
+    /// The last of each actor's linked generations that was force-released.
     ended: BTreeMap<usize, u64>,
     pub(super) highest_token: u64,
     pub(super) highest_writer_token: u64,
     pub(super) violation: Option<&'static str>,
 }
 
-/// That an actor holds the lock.
+/// A lease on which an actor relies.
 #[derive(Clone, Copy, Hash)]
-pub(super) struct Belief {
+pub(super) struct HeldLease {
     pub(super) token: u64,
     pub(super) until: u64,
     pub(super) is_reader: bool,
@@ -25,23 +26,23 @@ pub(super) struct Belief {
 
 /// What was true when an actor began a call.
 #[derive(Clone, Copy, Hash)]
-pub(super) struct Sent {
+pub(super) struct CallStart {
     pub(super) ticks: u64,
     /// The highest token of a conflicting grant.
     pub(super) above: u64,
-    /// Whether it is a reader whose grant had ended.
+    /// Whether the actor is a reader whose grant had ended.
     pub(super) had_ended: bool,
-    /// Whether it is a reader that had a waiting writer ahead.
-    pub(super) was_behind: bool,
+    /// Whether the actor is a reader that had a waiting writer ahead.
+    pub(super) was_behind_writer: bool,
 }
 
-impl Beliefs {
-    pub(super) fn sent(&self, actor: usize, is_reader: bool, ticks: u64) -> Sent {
-        Sent {
+impl Invariants {
+    pub(super) fn call_start(&self, actor: usize, is_reader: bool, ticks: u64) -> CallStart {
+        CallStart {
             ticks,
             above: if is_reader { self.highest_writer_token } else { self.highest_token },
             had_ended: is_reader && !self.holders.contains_key(&actor),
-            was_behind: is_reader && self.has_waiting_writer(ticks),
+            was_behind_writer: is_reader && self.has_waiting_writer(ticks),
         }
     }
 
@@ -51,35 +52,39 @@ impl Beliefs {
         }
     }
 
-    /// An actor was granted the lock, with a token that has to exceed `above`.
-    pub(super) fn grant(&mut self, actor: usize, belief: Belief, above: u64, ticks: u64) {
+    /// Records and checks a grant, whose token has to exceed `above`.
+    pub(super) fn grant(&mut self, actor: usize, held: HeldLease, above: u64, ticks: u64) {
         self.waiting.remove(&actor);
-        if belief.until <= ticks || self.ended.get(&actor) == Some(&belief.token) {
+        if held.until <= ticks || self.ended.get(&actor) == Some(&held.token) {
             return;
         }
-        let conflicts = |held: &Belief| held.until > ticks && !(held.is_reader && belief.is_reader);
-        self.check(!self.holders.iter().any(|(other, held)| *other != actor && conflicts(held)), "two hold the lock");
-        self.check(belief.token > above, "a token is not above an earlier one");
-        self.highest_token = self.highest_token.max(belief.token);
-        if !belief.is_reader {
-            self.highest_writer_token = self.highest_writer_token.max(belief.token);
+        let conflicts = |other: &HeldLease| other.until > ticks && !(other.is_reader && held.is_reader);
+        let has_conflict = self.holders.iter().any(|(holder, other)| *holder != actor && conflicts(other));
+        self.check(!has_conflict, "two hold the lock");
+        self.check(held.token > above, "a token is not above an earlier one");
+        self.highest_token = self.highest_token.max(held.token);
+        if !held.is_reader {
+            self.highest_writer_token = self.highest_writer_token.max(held.token);
         }
-        self.holders.insert(actor, belief);
+        self.holders.insert(actor, held);
     }
 
     pub(super) fn extend(&mut self, actor: usize, until: u64, ticks: u64) {
-        if let Some(belief) = self.holders.get(&actor).copied() {
-            self.grant(actor, Belief { until: until.max(belief.until), ..belief }, belief.token - 1, ticks);
+        if let Some(held) = self.holders.get(&actor).copied() {
+            let extended = HeldLease { until: until.max(held.until), ..held };
+            // An extension keeps its token, so the check for increasing tokens must pass.
+            let above = held.token - 1;
+            self.grant(actor, extended, above, ticks);
         }
     }
 
     pub(super) fn holds(&self, actor: usize, ticks: u64) -> bool {
-        self.holders.get(&actor).is_some_and(|belief| belief.until > ticks)
+        self.holders.get(&actor).is_some_and(|held| held.until > ticks)
     }
 
-    /// Returns the last tick at which any actor believes that it holds the lock.
+    /// Returns the last tick at which any actor relies on its lease.
     pub(super) fn last_held_tick(&self) -> Option<u64> {
-        self.holders.values().map(|belief| belief.until - 1).max()
+        self.holders.values().map(|held| held.until - 1).max()
     }
 
     pub(super) fn wait(&mut self, actor: usize, until: u64) {
@@ -90,24 +95,27 @@ impl Beliefs {
         self.waiting.values().any(|until| *until > ticks)
     }
 
-    /// An actor neither holds the lock nor waits for it any more.
+    /// Records that an actor neither holds the lock nor waits for it any more.
     pub(super) fn forget(&mut self, actor: usize) {
         self.holders.remove(&actor);
         self.waiting.remove(&actor);
     }
 
-    pub(super) fn note_link(&mut self, actor: usize, generation: u64) {
+    pub(super) fn record_link(&mut self, actor: usize, generation: u64) {
         self.linked.insert(actor, generation);
     }
 
-    /// A force-release has linked `generation`. Readers outlast their generations, and only the highest ends them.
+    /// Records that a force-release has linked `generation`, which ends the grants below it.
     pub(super) fn end_below(&mut self, generation: u64, is_highest: bool) {
-        // Its owner may not know of it yet.
-        self.ended.extend(self.linked.iter().filter(|(_, linked)| is_highest && **linked < generation));
-        self.holders.retain(|_, belief| belief.token > generation || (belief.is_reader && !is_highest));
+        // This also ends grants whose acquire has not returned yet.
+        if is_highest {
+            self.ended.extend(self.linked.iter().filter(|(_, linked)| **linked < generation));
+        }
+        // Readers outlast their generations, so only the highest record ends them.
+        self.holders.retain(|_, held| held.token > generation || (held.is_reader && !is_highest));
     }
 
     pub(super) fn end_token(&mut self, token: u64) {
-        self.holders.retain(|_, belief| belief.token != token);
+        self.holders.retain(|_, held| held.token != token);
     }
 }

@@ -1,13 +1,15 @@
-//! Explores every interleaving of a few actors' steps. Mutual exclusion holds, and tokens increase. The lock is free
-//! immediately if the actors are killed at any point, and after one TTL if they are paused. Each step is shown to be
-//! needed: without it, an interleaving breaks the lock.
+//! Explores every interleaving of a few actors' steps, and checks that mutual exclusion holds and tokens increase. The
+//! lock must be free immediately if the actors are killed at any point, and after one TTL if they are paused. Mutants
+//! show that each step is needed: without it, some interleaving breaks the lock.
 //!
-//! Readers may hold the lock together. After each step, a current and a 064b90e writer arrive in a copy of the world.
+//! After each step, *newcomers* try to acquire the lock in a copy of the world: a current writer, and one of release
+//! 064b90e, which lacks shared locks.
 
 mod actor;
 mod actor_directory;
 mod invariants;
 mod mutant;
+mod record_filter;
 mod scenario;
 mod world;
 
@@ -17,65 +19,111 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Waker};
 
-use self::actor::Lab;
-use self::actor_directory::View;
+use self::actor::{Expected, Model};
+use self::actor_directory::ActorDirectory;
 use self::mutant::Mutant;
-use self::scenario::{Call, LONG_TTL, Role, Scenario};
+use self::scenario::{Call, HeadStart, LONG_TTL, Role, Scenario};
 use self::world::World;
 
 /// Two readers can make each other start over indefinitely, which only their random backoff ends.
 const MAX_RETRIES: usize = 2;
 
-/// What comes next: a tick, the first actor's death, or an actor's next step, which may end in several ways.
+/// One transition of the model.
 #[derive(Clone, Copy, Debug)]
 enum Event {
     Tick,
+    /// The first actor is killed.
     Death,
-    Step(usize, usize),
+    /// An actor runs its next step. `choice` selects one of the step's possible results.
+    Step {
+        actor: usize,
+        choice: usize,
+    },
+}
+
+/// A newcomer's attempt, which need not be repeated in an equivalent world.
+#[derive(PartialEq, Eq, Hash)]
+struct Probe {
+    world_fingerprint: u64,
+    role: Role,
+    expected: Expected,
+}
+
+/// Identifies a state of the exploration.
+#[derive(PartialEq, Eq, Hash)]
+struct State {
+    world_fingerprint: u64,
+    is_running: Vec<bool>,
 }
 
 /// One order of events, run from the beginning.
 struct Run<'a> {
-    lab: &'a Lab,
+    model: &'a Model,
     world: Rc<RefCell<World>>,
     last_tick: u64,
+    /// The remaining steps of each actor, or `None` once it has finished or was killed.
     actors: Vec<Option<Pin<Box<dyn Future<Output = ()> + 'a>>>>,
 }
 
 impl<'a> Run<'a> {
-    fn new(lab: &'a Lab) -> Self {
-        let world = Rc::new(RefCell::new(lab.world()));
-        let actors = lab.scenario.actors.iter().enumerate().map(|(actor, calls)| {
-            let view = View::new(Rc::clone(&world), actor, lab.scenario.role(actor), lab.mutant);
-            let mut steps = Box::pin(lab.act(view, calls)) as Pin<Box<dyn Future<Output = ()> + '_>>;
-            // Up to its first step.
-            steps.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending().then_some(steps)
-        });
-        let last_tick = world.borrow().ticks + lab.scenario.ticks;
-        let mut run = Run { lab, actors: actors.collect(), world, last_tick };
-        for &(actor, steps) in lab.scenario.before {
-            let calls = run.world.borrow().calls;
-            for _ in 0..steps {
-                if steps == usize::MAX && run.world.borrow().calls > calls {
-                    break;
-                }
-                run.apply(Event::Step(actor, 0));
-            }
+    fn new(model: &'a Model) -> Self {
+        let world = Rc::new(RefCell::new(model.world()));
+        let last_tick = world.borrow().ticks + model.scenario.ticks;
+        let mut run = Run { model, actors: Vec::new(), world, last_tick };
+        for (actor, calls) in model.scenario.actors.iter().enumerate() {
+            let directory = ActorDirectory::new(Rc::clone(&run.world), actor, model.scenario.role(actor), model.mutant);
+            run.actors.push(Some(Box::pin(model.run_actor(directory, calls))));
+            // The first poll stops just before the actor's first step.
+            run.poll(actor);
+        }
+        for head_start in model.scenario.head_starts {
+            run.apply_head_start(*head_start);
         }
         run
     }
 
+    fn apply_head_start(&mut self, head_start: HeadStart) {
+        match head_start {
+            HeadStart::Steps { actor, count } => {
+                for _ in 0..count {
+                    self.apply(Event::Step { actor, choice: 0 });
+                }
+            }
+            HeadStart::WholeCall { actor } => {
+                let calls_before = self.world.borrow().calls;
+                while self.world.borrow().calls == calls_before {
+                    self.apply(Event::Step { actor, choice: 0 });
+                }
+            }
+        }
+    }
+
+    fn state(&self) -> State {
+        State {
+            world_fingerprint: self.world.borrow().fingerprint(),
+            is_running: self.actors.iter().map(Option::is_some).collect(),
+        }
+    }
+
+    /// Returns the events that can happen next.
     fn events(&self) -> Vec<Event> {
         let world = self.world.borrow();
+        let mut events = Vec::new();
         if world.retries > MAX_RETRIES {
-            return Vec::new();
+            return events;
         }
-        let alive = self.actors.iter().enumerate().filter(|(_, steps)| steps.is_some());
-        let steps =
-            alive.flat_map(|(actor, _)| (0..world.choices(actor)).map(move |choice| Event::Step(actor, choice)));
-        let tick = (world.ticks < self.last_tick).then_some(Event::Tick);
-        let death = (self.lab.scenario.may_die && self.actors[0].is_some()).then_some(Event::Death);
-        steps.chain(tick).chain(death).collect()
+        for (actor, steps) in self.actors.iter().enumerate() {
+            if steps.is_some() {
+                events.extend((0..world.choices(actor)).map(|choice| Event::Step { actor, choice }));
+            }
+        }
+        if world.ticks < self.last_tick {
+            events.push(Event::Tick);
+        }
+        if self.model.scenario.may_die && self.actors[0].is_some() {
+            events.push(Event::Death);
+        }
+        events
     }
 
     fn apply(&mut self, event: Event) {
@@ -83,86 +131,111 @@ impl<'a> Run<'a> {
             Event::Tick => self.world.borrow_mut().ticks += 1,
             Event::Death => {
                 self.actors[0] = None;
-                self.world.borrow_mut().dies(0);
+                self.world.borrow_mut().kill(0);
             }
-            Event::Step(actor, choice) => {
+            Event::Step { actor, choice } => {
                 self.world.borrow_mut().choose(actor, choice);
-                let steps = self.actors[actor].as_mut().unwrap();
-                if steps.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready() {
-                    self.actors[actor] = None;
-                }
+                self.poll(actor);
             }
         }
     }
 
-    /// Whether all is well, with `met` the worlds that a newcomer has been sent to before.
-    fn check(&self, met: &mut HashSet<(u64, Role, bool)>) -> Result<(), &'static str> {
+    fn poll(&mut self, actor: usize) {
+        let steps = self.actors[actor].as_mut().unwrap();
+        let progress = steps.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        if progress.is_ready() {
+            self.actors[actor] = None;
+        }
+    }
+
+    /// Returns the violation in the current state, if any. Skips the probes in `probed`, and adds the others to it.
+    fn check(&self, probed: &mut HashSet<Probe>) -> Result<(), &'static str> {
         let world = self.world.borrow();
-        if let Some(violation) = world.beliefs.violation {
+        if let Some(violation) = world.invariants.violation {
             return Err(violation);
         }
-        let mut meet = |world: &World, ticks: u64, role: Role, is_free: bool| {
-            if !met.insert((world.fingerprint_for_newcomers(ticks), role, is_free)) {
-                return Ok(());
-            }
-            self.lab.send_newcomer(world.at(ticks), role, is_free)
+        let mut probe = |world: &World, ticks: u64, role: Role, expected: Expected| {
+            let world_fingerprint = world.fingerprint_for_newcomers(ticks);
+            let is_new = probed.insert(Probe { world_fingerprint, role, expected });
+            if is_new { self.model.check_newcomer(world.at(ticks), role, expected) } else { Ok(()) }
         };
-        let scenario = &self.lab.scenario;
-        if let Some(ticks) = world.beliefs.last_held_tick().filter(|ticks| *ticks >= world.ticks) {
-            meet(&world, ticks, Role::Writer, false)?;
-            meet(&world, ticks, Role::OldWriter, false)?;
+
+        // The lock stays held until the last lease expires.
+        if let Some(ticks) = world.invariants.last_held_tick()
+            && ticks >= world.ticks
+        {
+            probe(&world, ticks, Role::Writer, Expected::Refused)?;
+            probe(&world, ticks, Role::OldWriter, Expected::Refused)?;
         }
-        let releases = |calls: &&[Call]| matches!(calls.last(), Some(Call::Release | Call::MarkReleased));
-        if self.actors.iter().all(Option::is_none) && scenario.actors.iter().all(releases) {
-            let roles = [Role::Writer, Role::OldWriter, Role::Reader];
-            return roles.into_iter().try_for_each(|role| meet(&world, world.ticks, role, true));
+
+        // The lock is free once all actors have released it.
+        let ends_with_release = |calls: &&[Call]| matches!(calls.last(), Some(Call::Release | Call::MarkReleased));
+        if self.actors.iter().all(Option::is_none) && self.model.scenario.actors.iter().all(ends_with_release) {
+            for role in [Role::Writer, Role::OldWriter, Role::Reader] {
+                probe(&world, world.ticks, role, Expected::Granted)?;
+            }
+            return Ok(());
         }
-        // Here everybody may have been stopped, or killed.
-        meet(&world, world.expiry().min(world.ticks + LONG_TTL), Role::Writer, true)?;
-        meet(&world, world.ticks + LONG_TTL + 1, Role::OldWriter, true)?;
+
+        // If all actors are paused now, the lock expires.
+        probe(&world, world.expiry().min(world.ticks + LONG_TTL), Role::Writer, Expected::Granted)?;
+        probe(&world, world.ticks + LONG_TTL + 1, Role::OldWriter, Expected::Granted)?;
+
+        // If all actors are killed now, the lock is free immediately.
         let mut killed = world.clone();
-        (0..self.actors.len()).for_each(|actor| killed.dies(actor));
-        meet(&killed, world.ticks, Role::Writer, true)
+        for actor in 0..self.actors.len() {
+            killed.kill(actor);
+        }
+        probe(&killed, world.ticks, Role::Writer, Expected::Granted)
     }
 }
 
-/// Tries all orders; the number of different states, or what was violated.
+/// Searches all orders of events depth first. Returns the number of distinct states, or the first violation.
 fn explore(scenario: Scenario, mutant: Option<Mutant>) -> Result<usize, String> {
-    let lab = Lab::new(scenario, mutant);
-    let (mut seen, mut met, mut to_do) = (HashSet::new(), HashSet::new(), vec![Vec::new()]);
-    while let Some(mut order) = to_do.pop() {
-        let mut run = Run::new(&lab);
+    let model = Model::new(scenario, mutant);
+    let mut visited = HashSet::new();
+    let mut probed = HashSet::new();
+    let mut pending_orders = vec![Vec::new()];
+    while let Some(mut order) = pending_orders.pop() {
+        // Futures cannot be cloned, so each branch is replayed from the start.
+        let mut run = Run::new(&model);
         for event in &order {
             run.apply(*event);
         }
-        while seen
-            .insert((run.world.borrow().fingerprint(), run.actors.iter().map(Option::is_some).collect::<Vec<_>>()))
-        {
-            run.check(&mut met).map_err(|violation| format!("{violation} after {order:?}"))?;
+
+        loop {
+            let is_new = visited.insert(run.state());
+            if !is_new {
+                break;
+            }
+            run.check(&mut probed).map_err(|violation| format!("{violation} after {order:?}"))?;
+
+            // Follow one event now, and leave the alternatives for later.
             let mut events = run.events();
             let Some(next) = events.pop() else { break };
             for event in events {
                 let mut other = order.clone();
                 other.push(event);
-                to_do.push(other);
+                pending_orders.push(other);
             }
             order.push(next);
             run.apply(next);
         }
     }
-    Ok(seen.len())
+    Ok(visited.len())
 }
 
 fn assert_sound(scenarios: Vec<(&str, Scenario)>, min_states: usize) {
-    for (what, scenario) in scenarios {
-        let states = explore(scenario, None).unwrap_or_else(|violation| panic!("{what}: {violation}"));
-        println!("{what}: {states} states");
-        assert!(states > min_states, "{what}: only {states} states");
+    for (name, scenario) in scenarios {
+        let states = explore(scenario, None).unwrap_or_else(|violation| panic!("{name}: {violation}"));
+        println!("{name}: {states} states");
+        assert!(states > min_states, "{name}: only {states} states");
     }
 }
 
 fn find(scenarios: Vec<(&str, Scenario)>, name: &str) -> Scenario {
-    scenarios.into_iter().find(|(what, _)| *what == name).unwrap().1
+    let (_, scenario) = scenarios.into_iter().find(|(candidate, _)| *candidate == name).unwrap();
+    scenario
 }
 
 #[test]
@@ -174,8 +247,8 @@ fn in_no_order_is_the_lock_broken() {
 #[test]
 #[ignore = "run scripts/test --full model"]
 fn without_any_of_the_steps_the_lock_is_broken() {
-    for (mutant, where_it_matters) in Mutant::ALL {
-        let scenario = find(scenario::exclusive(), where_it_matters);
+    for (mutant, name) in Mutant::EXCLUSIVE {
+        let scenario = find(scenario::exclusive(), name);
         assert!(explore(scenario, Some(mutant)).is_err(), "{mutant:?} breaks nothing");
     }
 }

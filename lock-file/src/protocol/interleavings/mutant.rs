@@ -1,25 +1,25 @@
 //! Variants of the protocol that the exploration must find broken.
 
-/// How the steps may be got wrong.
+/// A deliberate flaw in the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mutant {
     ReadsTheDeadlineBeforeTheClock,
     ListsOnlyOnce,
-    LooksNotAgainAtThePredecessor,
+    SkipsThePredecessorCheck,
     LinksOverAName,
     RemovesTheHighestFirst,
     RemovesItsRecordToReleaseIt,
-    ExtendsWhateverTheClockSays,
-    TakesAHigherNumberAtOnce,
+    ExtendsAfterExpiry,
+    LinksAHigherTokenDirectly,
     IgnoresItsRelease,
-    LinksBeforeTheKernelKnows,
-    LetsGoToMoveTheDeadline,
-    /// A cover does not hold the lock against an old writer.
-    NoPlaceholder,
+    LinksBeforePublishingTheDeadline,
+    RemovesTheOldDeadlineFirst,
+    /// A group lease does not hold the lock against an old writer.
+    GroupLeaseIsExpired,
     FirstReaderOutFreesTheLock,
-    /// A reader's release takes any highest record for its cover.
+    /// A reader's release treats any highest record as its group lease.
     ReleaseIgnoresTheHighestRecord,
-    /// The same in an extension.
+    /// A reader's extension treats any highest record as its group lease.
     ExtensionIgnoresTheHighestRecord,
     ExtensionTrustsARelinkedRecord,
     SharedIsTreatedAsExclusive,
@@ -29,7 +29,7 @@ pub(super) enum Mutant {
     ExtensionRenewsOtherReaders,
     /// A new group includes the entries of an ended one.
     StaleEntriesAreReused,
-    /// The last reader removes the cover, and with it the record of the readers' tokens.
+    /// The last reader removes the group lease, and with it the record of the readers' tokens.
     ReaderLeavesNoToken,
     /// A reader does not confirm its generation, which writers may have used and passed.
     ReaderKeepsAStaleToken,
@@ -43,24 +43,24 @@ pub(super) enum Mutant {
 }
 
 impl Mutant {
-    /// All of them, with a scenario that each breaks.
-    pub(super) const ALL: [(Self, &str); 11] = [
+    /// The mutants of exclusive locks, with a scenario that each breaks.
+    pub(super) const EXCLUSIVE: [(Self, &str); 11] = [
         (Self::ReadsTheDeadlineBeforeTheClock, "a holder extends while another asks"),
         (Self::ListsOnlyOnce, "one is slow while another goes on"),
-        (Self::LooksNotAgainAtThePredecessor, "one is slow while another goes on"),
+        (Self::SkipsThePredecessorCheck, "one is slow while another goes on"),
         (Self::LinksOverAName, "a new lock is asked for by two"),
         (Self::RemovesTheHighestFirst, "some were stopped half-way"),
         (Self::RemovesItsRecordToReleaseIt, "a new lock is asked for by two"),
-        (Self::ExtendsWhateverTheClockSays, "a holder extends while another asks"),
-        (Self::TakesAHigherNumberAtOnce, "higher tokens were seen"),
+        (Self::ExtendsAfterExpiry, "a holder extends while another asks"),
+        (Self::LinksAHigherTokenDirectly, "higher tokens were seen"),
         (Self::IgnoresItsRelease, "it is released while it is asked for"),
-        (Self::LinksBeforeTheKernelKnows, "three ask at once"),
-        (Self::LetsGoToMoveTheDeadline, "a holder extends while another asks"),
+        (Self::LinksBeforePublishingTheDeadline, "three ask at once"),
+        (Self::RemovesTheOldDeadlineFirst, "a holder extends while another asks"),
     ];
 
     /// The mutants of shared locks, with a scenario that each breaks, and the violation.
     pub(super) const SHARED: [(Self, &str, &str); 20] = [
-        (Self::NoPlaceholder, "a reader and an old writer acquire", "two hold the lock"),
+        (Self::GroupLeaseIsExpired, "a reader and an old writer acquire", "two hold the lock"),
         (Self::FirstReaderOutFreesTheLock, "one reader stays", "a newcomer gets a held lock"),
         (Self::ReleaseIgnoresTheHighestRecord, "a reader releases late", "a newcomer gets a held lock"),
         (Self::SharedIsTreatedAsExclusive, "two readers acquire a new lock", "a reader is refused"),
@@ -74,7 +74,7 @@ impl Mutant {
         (Self::ReaderLeavesNoToken, "a reader and a writer acquire", "a newcomer's token is not new"),
         (Self::ReaderKeepsAStaleToken, "a reader is slow", "a newcomer gets a held lock"),
         (Self::ReaderTokensStartAtZero, "a reader follows a writer", "a token is not above an earlier one"),
-        (Self::ExtendsWhateverTheClockSays, "a reader extends beside a writer", "two hold the lock"),
+        (Self::ExtendsAfterExpiry, "a reader extends beside a writer", "two hold the lock"),
         (Self::LinksOverAName, "a reader and a writer acquire", "a newcomer gets a held lock"),
         (Self::IntentIsIgnored, "a reader arrives behind a writer", "a reader overtakes a waiting writer"),
         (Self::IntentIsLeftBehind, "a writer gives up", "a newcomer does not get the lock"),

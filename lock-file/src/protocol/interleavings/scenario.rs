@@ -1,10 +1,10 @@
-//! Who does what in each exploration.
+//! The scenarios to explore: an initial state, and the calls of each actor.
 
 /// The TTL of a claim in ticks, unless it is a long one.
 pub(super) const TTL: u64 = 2;
 pub(super) const LONG_TTL: u64 = 5;
 
-/// What an actor does, one after the other.
+/// One operation of an actor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Call {
     Acquire,
@@ -15,7 +15,7 @@ pub(super) enum Call {
     Release,
     ForceRelease,
     ForceReleaseToken(u64),
-    /// Tells the first actor's calls that their claim has been released.
+    /// Marks the first actor's claim as released, while that actor's call may still be running.
     MarkReleased,
 }
 use Call::*;
@@ -23,7 +23,7 @@ use Call::*;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Role {
     Writer,
-    /// A writer of release 064b90e. It has the same steps, but takes a cover for an ordinary record.
+    /// A writer of release 064b90e. It has the same steps, but reads a group lease as an ordinary record.
     OldWriter,
     Reader,
     LongReader,
@@ -40,23 +40,31 @@ impl Role {
     }
 }
 
-/// Who does what, from where.
+/// The input of one exploration.
 #[derive(Clone, Copy)]
 pub(super) struct Scenario {
-    pub(super) begin: Begin,
+    pub(super) initial: Initial,
+    /// The calls that each actor makes, in order.
     pub(super) actors: &'static [&'static [Call]],
-    /// Those of the actors. Without any, all are writers.
+    /// The role of each actor. The default is [`Writer`].
     pub(super) roles: &'static [Role],
     /// How often the clock may tick, at any moment.
     pub(super) ticks: u64,
     /// Whether the first actor may be killed, at any moment.
     pub(super) may_die: bool,
-    /// How many steps each actor has done before all orders are tried. `usize::MAX` stands for one whole call.
-    pub(super) before: &'static [(usize, usize)],
+    /// The steps that run in a fixed order before the exploration starts.
+    pub(super) head_starts: &'static [HeadStart],
 }
 
+#[derive(Clone, Copy)]
+pub(super) enum HeadStart {
+    Steps { actor: usize, count: usize },
+    WholeCall { actor: usize },
+}
+use HeadStart::*;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Begin {
+pub(super) enum Initial {
     Empty,
     Free,
     /// The first actor has been granted the lock.
@@ -72,106 +80,123 @@ impl Scenario {
 }
 
 pub(super) fn exclusive() -> Vec<(&'static str, Scenario)> {
-    let scenario = |begin, ticks, actors| Scenario { begin, actors, roles: &[], ticks, may_die: false, before: &[] };
-    // The first has found the lock free. The second was granted it and force-released before it removed any record. The
-    // third was then granted it, and force-released after it had removed two of three records.
+    let scenario =
+        |initial, ticks, actors| Scenario { initial, actors, roles: &[], ticks, may_die: false, head_starts: &[] };
+    // Actor 0 has found the lock free. Actor 1 was granted it, and was force-released before it removed any record.
+    // Actor 2 was then granted it, and was force-released after it had removed two of three records.
     let half_way = Scenario {
-        begin: Begin::Free,
+        initial: Initial::Free,
         roles: &[],
         ticks: 0,
         may_die: false,
         actors: &[&[Acquire], &[Acquire], &[Acquire], &[ForceRelease, ForceRelease, Acquire]],
-        before: &[(0, 5), (1, 10), (3, 10), (2, 12), (3, 11)],
+        head_starts: &[
+            Steps { actor: 0, count: 5 },
+            Steps { actor: 1, count: 10 },
+            Steps { actor: 3, count: 10 },
+            Steps { actor: 2, count: 12 },
+            Steps { actor: 3, count: 11 },
+        ],
     };
     vec![
-        ("a new lock is asked for by two", scenario(Begin::Empty, 0, &[&[Acquire, Release], &[Acquire, Release]])),
-        ("a holder extends while another asks", scenario(Begin::Held, 3, &[&[Extend], &[Acquire]])),
+        ("a new lock is asked for by two", scenario(Initial::Empty, 0, &[&[Acquire, Release], &[Acquire, Release]])),
+        ("a holder extends while another asks", scenario(Initial::Held, 3, &[&[Extend], &[Acquire]])),
         (
             "one is slow while another goes on",
-            scenario(Begin::Free, 0, &[&[Acquire], &[Acquire, Release, Acquire, Release, Acquire]]),
+            scenario(Initial::Free, 0, &[&[Acquire], &[Acquire, Release, Acquire, Release, Acquire]]),
         ),
         (
             "a holder dies while others ask",
-            Scenario { may_die: true, ..scenario(Begin::Held, 1, &[&[Extend, Release], &[Acquire, Release]]) },
+            Scenario { may_die: true, ..scenario(Initial::Held, 1, &[&[Extend, Release], &[Acquire, Release]]) },
         ),
         (
             "one dies while others ask",
-            Scenario { may_die: true, ..scenario(Begin::Free, 1, &[&[Acquire], &[Acquire]]) },
+            Scenario { may_die: true, ..scenario(Initial::Free, 1, &[&[Acquire], &[Acquire]]) },
         ),
-        ("a lock is force-released", scenario(Begin::Held, 1, &[&[Extend], &[ForceRelease], &[Acquire]])),
-        ("higher tokens were seen", scenario(Begin::Free, 0, &[&[AcquireAbove(3), Release], &[AcquireAbove(1)]])),
-        ("it is released while it is asked for", scenario(Begin::Free, 0, &[&[Acquire], &[MarkReleased], &[Acquire]])),
+        ("a lock is force-released", scenario(Initial::Held, 1, &[&[Extend], &[ForceRelease], &[Acquire]])),
+        ("higher tokens were seen", scenario(Initial::Free, 0, &[&[AcquireAbove(3), Release], &[AcquireAbove(1)]])),
+        (
+            "it is released while it is asked for",
+            scenario(Initial::Free, 0, &[&[Acquire], &[MarkReleased], &[Acquire]]),
+        ),
         ("some were stopped half-way", half_way),
-        ("three ask at once", scenario(Begin::Free, 0, &[&[Acquire], &[Acquire], &[Acquire]])),
+        ("three ask at once", scenario(Initial::Free, 0, &[&[Acquire], &[Acquire], &[Acquire]])),
     ]
 }
 
-fn with_readers(begin: Begin, ticks: u64, roles: &'static [Role], actors: &'static [&'static [Call]]) -> Scenario {
-    Scenario { begin, actors, roles, ticks, may_die: false, before: &[] }
+/// Returns a scenario without a death or a head start, in which the clock ticks up to `ticks` times.
+fn new(initial: Initial, ticks: u64, roles: &'static [Role], actors: &'static [&'static [Call]]) -> Scenario {
+    Scenario { initial, actors, roles, ticks, may_die: false, head_starts: &[] }
 }
 
 pub(super) fn shared() -> Vec<(&'static str, Scenario)> {
-    use Begin::{Empty, Free, Shared};
-    let new = with_readers;
-    let [readers, current, old] = [&[Reader, Reader], &[Reader, Writer], &[Reader, OldWriter]];
-    let third = &[Reader, Reader, Writer];
+    use Initial::{Empty, Free, Shared};
+    let readers = &[Reader, Reader];
+    let with_writer = &[Reader, Writer];
+    let with_old_writer = &[Reader, OldWriter];
+    let readers_and_writer = &[Reader, Reader, Writer];
     let behind_writer = Scenario {
-        before: &[(2, usize::MAX), (0, usize::MAX)],
-        ..new(Shared(1), 0, third, &[&[Release], &[Acquire], &[Wait, Wait]])
+        head_starts: &[WholeCall { actor: 2 }, WholeCall { actor: 0 }],
+        ..new(Shared(1), 0, readers_and_writer, &[&[Release], &[Acquire], &[Wait, Wait]])
     };
     let after_writer = Scenario {
-        before: &[(1, usize::MAX); 4],
-        ..new(Free, 0, old, &[&[Acquire, Release], &[Acquire, Release, Acquire, Release]])
+        head_starts: &[WholeCall { actor: 1 }; 4],
+        ..new(Free, 0, with_old_writer, &[&[Acquire, Release], &[Acquire, Release, Acquire, Release]])
     };
     // The writer has found the lock free and is about to link, as is the second reader.
     let used_name = Scenario {
-        before: &[(2, 6), (0, usize::MAX), (1, 16)],
-        ..new(Free, 0, third, &[&[Acquire, Extend], &[Acquire], &[Acquire]])
+        head_starts: &[Steps { actor: 2, count: 6 }, WholeCall { actor: 0 }, Steps { actor: 1, count: 16 }],
+        ..new(Free, 0, readers_and_writer, &[&[Acquire, Extend], &[Acquire], &[Acquire]])
     };
     vec![
         ("a slow writer links a used name", used_name),
         ("a reader follows a writer", after_writer),
         ("two readers acquire a new lock", new(Empty, 0, readers, &[&[Acquire], &[Acquire]])),
-        ("a reader and a writer acquire", new(Free, 0, current, &[&[Acquire, Release], &[Acquire]])),
-        ("a reader and an old writer acquire", new(Free, 0, old, &[&[Acquire, Release], &[Acquire]])),
-        ("a reader extends beside an old writer", new(Shared(1), 1, old, &[&[Extend], &[Acquire]])),
-        ("a reader releases late", new(Shared(1), 1, old, &[&[Release], &[Acquire]])),
+        ("a reader and a writer acquire", new(Free, 0, with_writer, &[&[Acquire, Release], &[Acquire]])),
+        ("a reader and an old writer acquire", new(Free, 0, with_old_writer, &[&[Acquire, Release], &[Acquire]])),
+        ("a reader extends beside an old writer", new(Shared(1), 1, with_old_writer, &[&[Extend], &[Acquire]])),
+        ("a reader releases late", new(Shared(1), 1, with_old_writer, &[&[Release], &[Acquire]])),
         ("two readers release", new(Shared(2), 0, readers, &[&[Release], &[Release]])),
         ("one reader stays", new(Shared(2), 0, readers, &[&[Extend, Release], &[]])),
         ("a shorter reader joins", new(Shared(1), 0, &[LongReader, Reader], &[&[], &[Acquire, Extend]])),
         ("a reader joins as the last leaves", new(Shared(1), 0, readers, &[&[Release], &[Acquire]])),
-        ("a reader dies", Scenario { may_die: true, ..new(Free, 0, current, &[&[Acquire], &[Acquire]]) }),
-        ("a reader's claim is released", new(Free, 0, current, &[&[Acquire], &[MarkReleased]])),
-        ("readers are force-released", new(Shared(1), 0, current, &[&[Extend], &[ForceRelease]])),
-        ("an old writer force-releases", new(Shared(1), 0, old, &[&[Extend], &[ForceRelease, Acquire]])),
-        ("a writer waits", new(Shared(1), 0, current, &[&[Extend], &[Wait, Release]])),
-        ("a writer gives up", new(Shared(1), 0, current, &[&[Release], &[Wait, Release]])),
+        ("a reader dies", Scenario { may_die: true, ..new(Free, 0, with_writer, &[&[Acquire], &[Acquire]]) }),
+        ("a reader's claim is released", new(Free, 0, with_writer, &[&[Acquire], &[MarkReleased]])),
+        ("readers are force-released", new(Shared(1), 0, with_writer, &[&[Extend], &[ForceRelease]])),
+        ("an old writer force-releases", new(Shared(1), 0, with_old_writer, &[&[Extend], &[ForceRelease, Acquire]])),
+        ("a writer waits", new(Shared(1), 0, with_writer, &[&[Extend], &[Wait, Release]])),
+        ("a writer gives up", new(Shared(1), 0, with_writer, &[&[Release], &[Wait, Release]])),
         ("a reader arrives behind a writer", behind_writer),
     ]
 }
 
 /// Scenarios with too many states for every test run.
 pub(super) fn large() -> Vec<(&'static str, Scenario)> {
-    use Begin::{Free, Shared};
-    let new = with_readers;
-    let [readers, current, old] = [&[Reader, Reader], &[Reader, Writer], &[Reader, OldWriter]];
-    let [third, third_is_old] = [&[Reader, Reader, Writer], &[Reader, Reader, OldWriter]];
+    use Initial::{Free, Shared};
+    let readers = &[Reader, Reader];
+    let with_writer = &[Reader, Writer];
+    let with_old_writer = &[Reader, OldWriter];
+    let readers_and_writer = &[Reader, Reader, Writer];
+    let readers_and_old_writer = &[Reader, Reader, OldWriter];
     // The second reader has seen the first, which has since removed its entry and is about to free the lock.
     let handover = |roles| Scenario {
-        before: &[(1, 14), (0, 25)],
+        head_starts: &[Steps { actor: 1, count: 14 }, Steps { actor: 0, count: 25 }],
         ..new(Shared(1), 0, roles, &[&[Release], &[Acquire], &[Acquire]])
     };
     vec![
-        ("a reader is slow", new(Free, 0, old, &[&[Acquire], &[Acquire, Release, Acquire, Release]])),
-        ("a reader extends beside a writer", new(Shared(1), 1, current, &[&[Extend], &[Acquire]])),
+        ("a reader is slow", new(Free, 0, with_old_writer, &[&[Acquire], &[Acquire, Release, Acquire, Release]])),
+        ("a reader extends beside a writer", new(Shared(1), 1, with_writer, &[&[Extend], &[Acquire]])),
         ("a new group follows", new(Shared(1), 0, readers, &[&[Extend], &[ForceRelease, Acquire]])),
-        ("a reader and a writer acquire slowly", new(Free, 2, current, &[&[Acquire], &[Acquire]])),
+        ("a reader and a writer acquire slowly", new(Free, 2, with_writer, &[&[Acquire], &[Acquire]])),
         ("a reader has seen a higher token", new(Shared(1), 0, readers, &[&[Release], &[AcquireAbove(4)]])),
-        ("one reader is force-released", new(Shared(2), 0, third, &[&[Extend], &[], &[ForceReleaseToken(1)]])),
+        (
+            "one reader is force-released",
+            new(Shared(2), 0, readers_and_writer, &[&[Extend], &[], &[ForceReleaseToken(1)]]),
+        ),
         ("two readers extend", new(Shared(2), 1, readers, &[&[Extend], &[Extend]])),
         ("a reader extends as another leaves", new(Shared(2), 1, &[Reader, LongReader], &[&[Extend], &[Release]])),
         ("a reader extends as another joins", new(Shared(1), 1, readers, &[&[Extend], &[Acquire]])),
-        ("an old writer meets two readers", handover(third_is_old)),
-        ("a writer meets two readers", handover(third)),
+        ("an old writer meets two readers", handover(readers_and_old_writer)),
+        ("a writer meets two readers", handover(readers_and_writer)),
     ]
 }

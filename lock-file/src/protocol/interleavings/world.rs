@@ -1,4 +1,4 @@
-//! A directory in memory.
+//! The state of the model: an in-memory directory, the kernel's deadlines, the clock and each actor's history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -7,14 +7,27 @@ use std::time::Duration;
 
 use lock_core::{BootTime, OwnerId};
 
-use super::invariants::Beliefs;
+use super::invariants::Invariants;
 use crate::liveness::life_file::Subject;
 use crate::protocol::entry_name::EntryName;
 use crate::protocol::generation::Generation;
 use crate::protocol::record::Record;
 
-/// A number that no other file has while it is open: it tells who made the file, and how many they had made before.
-pub(super) type File = (usize, usize);
+/// Identifies a file, like an inode number that is never reused.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct FileId {
+    pub(super) creator: usize,
+    /// How many files its creator had created before.
+    sequence: usize,
+}
+
+/// Which of a lock's two directories a name is in.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub(super) enum NameKind {
+    #[default]
+    Record,
+    Entry,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Name {
@@ -23,6 +36,13 @@ pub(super) enum Name {
 }
 
 impl Name {
+    fn kind(self) -> NameKind {
+        match self {
+            Self::Record(_) => NameKind::Record,
+            Self::Entry(_) => NameKind::Entry,
+        }
+    }
+
     pub(super) fn generation(self) -> Option<Generation> {
         if let Self::Record(generation) = self { Some(generation) } else { None }
     }
@@ -32,45 +52,59 @@ impl Name {
     }
 }
 
-/// Returns the slot of an actor's grant or intent.
-pub(super) fn slot(actor: usize, is_intent: bool) -> usize {
-    2 * actor + usize::from(is_intent)
+/// Returns the life file slot of an actor's grant.
+pub(super) fn grant_slot(actor: usize) -> usize {
+    2 * actor
 }
 
-/// All that actors share, and all that is known of them.
+/// Returns the life file slot of an actor's intent.
+pub(super) fn intent_slot(actor: usize) -> usize {
+    2 * actor + 1
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Deadline {
+    slot: usize,
+    until: u64,
+}
+
+/// The state that the actors share, and the history of each.
 #[derive(Clone, Default)]
 pub(super) struct World {
     pub(super) ticks: u64,
     /// How many calls have returned.
     pub(super) calls: usize,
-    /// How often readers have started a call over.
+    /// How often readers have retried a call.
     pub(super) retries: usize,
-    pub(super) names: BTreeMap<Name, File>,
-    files: BTreeMap<File, Rc<Record>>,
+    pub(super) names: BTreeMap<Name, FileId>,
+    files: BTreeMap<FileId, Rc<Record>>,
     actors: Vec<Actor>,
-    /// Each slot with its deadline, or with two while that is moved.
-    life: BTreeSet<(usize, u64)>,
-    /// The deadline that each slot's own actor has asked for.
+    /// The published deadlines. A slot has two while its deadline is being moved.
+    deadlines: BTreeSet<Deadline>,
+    /// The deadline that each slot's own actor has requested.
     requested: BTreeMap<usize, u64>,
-    pub(super) beliefs: Beliefs,
+    pub(super) invariants: Invariants,
 }
 
 /// What one actor has done and seen.
 #[derive(Clone, Default)]
 struct Actor {
-    /// All answers that it got: it does what they make it do, so they stand for where it is.
-    answers: u64,
-    before_rounds: u64,
+    /// A hash of the results of all its steps. An actor is deterministic, so this identifies its state.
+    history: u64,
+    /// The value of `history` at the start of the current retry loop.
+    history_before_rounds: u64,
+    /// How many files it has created.
     files: usize,
     listing: Option<Listing>,
+    /// A bit mask of the uncertain names that its listing includes.
     choice: usize,
     released: bool,
 }
 
-/// A listing that has begun. It is no snapshot: what comes or goes meanwhile may be in it or not.
+/// A listing in progress. It is not atomic: it may include or miss a name that is added or removed concurrently.
 #[derive(Clone, Default, Hash)]
 struct Listing {
-    is_of_entries: bool,
+    kind: NameKind,
     certain: BTreeSet<Name>,
     uncertain: BTreeSet<Name>,
 }
@@ -90,11 +124,12 @@ impl World {
     }
 
     pub(super) fn put(&mut self, actor: usize, name: Name, record: Record) {
-        let file = (actor, self.actors[actor].files);
+        let file = FileId { creator: actor, sequence: self.actors[actor].files };
         self.actors[actor].files += 1;
         self.files.insert(file, Rc::new(record));
-        if self.names.insert(name, file).is_none() {
-            self.comes_or_goes(name);
+        let replaced = self.names.insert(name, file);
+        if replaced.is_none() {
+            self.mark_uncertain(name);
         }
     }
 
@@ -105,99 +140,112 @@ impl World {
         name
     }
 
-    pub(super) fn read(&self, name: Name) -> Option<(File, Record)> {
+    pub(super) fn read(&self, name: Name) -> Option<(FileId, Record)> {
         self.names.get(&name).map(|file| (*file, (*self.files[file]).clone()))
     }
 
-    pub(super) fn free(&mut self, generation: Generation, owner: OwnerId) -> bool {
-        let file = self.names.get(&Name::Record(generation)).and_then(|file| self.files.get_mut(file));
-        let grant = file.and_then(|record| Rc::make_mut(record).grant.as_mut());
-        grant.filter(|grant| grant.owner == owner).is_some_and(|grant| std::mem::take(&mut grant.held))
+    pub(super) fn mark_free(&mut self, generation: Generation, owner: OwnerId) -> bool {
+        let Some(file) = self.names.get(&Name::Record(generation)) else { return false };
+        let Some(record) = self.files.get_mut(file) else { return false };
+        match &mut Rc::make_mut(record).grant {
+            Some(grant) if grant.owner == owner && grant.held => {
+                grant.held = false;
+                true
+            }
+            _ => false,
+        }
     }
 
-    /// Adds a moment until which the kernel knows of a slot.
-    pub(super) fn keep(&mut self, slot: usize, until: u64) {
-        self.life.insert((slot, until));
+    /// Publishes a deadline for a slot, in addition to any earlier one.
+    pub(super) fn add_deadline(&mut self, slot: usize, until: u64) {
+        self.deadlines.insert(Deadline { slot, until });
         self.requested.insert(slot, until);
     }
 
-    /// Removes all such moments but one, if any.
-    pub(super) fn keep_only(&mut self, slot: usize, until: Option<u64>) {
-        self.life.retain(|kept| kept.0 != slot || Some(kept.1) == until);
-        if until.is_none() {
-            self.requested.remove(&slot);
-        }
+    /// Removes the deadlines of a slot other than `until`.
+    pub(super) fn remove_other_deadlines(&mut self, slot: usize, until: u64) {
+        self.deadlines.retain(|deadline| deadline.slot != slot || deadline.until == until);
     }
 
-    /// Moves the deadlines of all slots, although their actors have not asked for it.
+    pub(super) fn clear_slot(&mut self, slot: usize) {
+        self.deadlines.retain(|deadline| deadline.slot != slot);
+        self.requested.remove(&slot);
+    }
+
+    /// Moves the deadlines of all slots, although their actors have not requested it.
     pub(super) fn renew_all(&mut self, until: u64) {
-        self.life = self.life.iter().map(|(slot, _)| (*slot, until)).collect();
+        self.deadlines = self.deadlines.iter().map(|deadline| Deadline { slot: deadline.slot, until }).collect();
     }
 
     /// Returns the deadline that the kernel reports for a slot.
-    pub(super) fn kept_until(&self, slot: usize) -> Option<u64> {
-        self.life.iter().find(|kept| kept.0 == slot).map(|kept| kept.1)
+    pub(super) fn deadline_of(&self, slot: usize) -> Option<u64> {
+        self.deadlines.iter().find(|deadline| deadline.slot == slot).map(|deadline| deadline.until)
     }
 
-    /// Returns the tick by which all that the actors have asked for has expired.
+    /// Returns the tick by which all requested deadlines have passed.
     pub(super) fn expiry(&self) -> u64 {
-        self.requested.values().copied().fold(self.ticks, u64::max)
+        let latest = self.requested.values().copied().max().unwrap_or(0);
+        latest.max(self.ticks)
     }
 
-    /// The kernel ends what an actor had, and nobody is left to believe anything.
-    pub(super) fn dies(&mut self, actor: usize) {
-        for is_intent in [false, true] {
-            self.keep_only(slot(actor, is_intent), None);
-        }
+    /// Kills an actor: the kernel removes its deadlines, and it no longer relies on its lease.
+    pub(super) fn kill(&mut self, actor: usize) {
+        self.clear_slot(grant_slot(actor));
+        self.clear_slot(intent_slot(actor));
         self.actors[actor].listing = None;
-        self.beliefs.forget(actor);
+        self.invariants.forget(actor);
     }
 
     pub(super) fn remove(&mut self, name: Name) {
         if self.names.remove(&name).is_some() {
-            self.comes_or_goes(name);
+            self.mark_uncertain(name);
         }
     }
 
-    fn comes_or_goes(&mut self, name: Name) {
+    fn mark_uncertain(&mut self, name: Name) {
         let listings = self.actors.iter_mut().filter_map(|actor| actor.listing.as_mut());
-        for listing in listings.filter(|listing| listing.is_of_entries == name.entry().is_some()) {
+        for listing in listings.filter(|listing| listing.kind == name.kind()) {
             listing.certain.remove(&name);
             listing.uncertain.insert(name);
         }
     }
 
-    pub(super) fn begin_listing(&mut self, actor: usize, is_of_entries: bool) {
-        let certain = self.names.keys().copied().filter(|name| name.entry().is_some() == is_of_entries).collect();
-        self.actors[actor].listing = Some(Listing { is_of_entries, certain, uncertain: BTreeSet::new() });
+    pub(super) fn begin_listing(&mut self, actor: usize, kind: NameKind) {
+        let certain = self.names.keys().copied().filter(|name| name.kind() == kind).collect();
+        self.actors[actor].listing = Some(Listing { kind, certain, uncertain: BTreeSet::new() });
     }
 
     pub(super) fn end_listing(&mut self, actor: usize) -> impl Iterator<Item = Name> + use<> {
         let choice = self.actors[actor].choice;
         let Listing { mut certain, uncertain, .. } = self.actors[actor].listing.take().unwrap_or_default();
-        certain.extend(uncertain.into_iter().enumerate().filter(|(bit, _)| choice & (1 << bit) != 0).map(|(_, it)| it));
+        for (bit, name) in uncertain.into_iter().enumerate() {
+            if choice & (1 << bit) != 0 {
+                certain.insert(name);
+            }
+        }
         certain.into_iter()
     }
 
-    /// Notes an answer that an actor got.
-    pub(super) fn note(&mut self, actor: usize, answer: impl Hash) {
+    /// Adds the result of a step to an actor's history.
+    pub(super) fn add_to_history(&mut self, actor: usize, result: impl Hash) {
         let mut hasher = DefaultHasher::new();
-        (self.actors[actor].answers, answer).hash(&mut hasher);
-        self.actors[actor].answers = hasher.finish();
+        (self.actors[actor].history, result).hash(&mut hasher);
+        self.actors[actor].history = hasher.finish();
     }
 
-    /// A round of a reader's call does not depend on the answers in earlier rounds.
+    /// Resets an actor's history for a retry, which does not depend on the results in earlier rounds.
     pub(super) fn begin_round(&mut self, actor: usize, round: usize) {
-        self.retries += usize::from(round > 0);
         let own = &mut self.actors[actor];
         if round == 0 {
-            own.before_rounds = own.answers;
+            own.history_before_rounds = own.history;
+        } else {
+            self.retries += 1;
         }
-        own.answers = own.before_rounds;
-        self.note(actor, round);
+        own.history = own.history_before_rounds;
+        self.add_to_history(actor, round);
     }
 
-    /// In how many ways the actor's next step can end.
+    /// Returns how many different results the actor's next step can have.
     pub(super) fn choices(&self, actor: usize) -> usize {
         self.actors[actor].listing.as_ref().map_or(1, |listing| 1 << listing.uncertain.len())
     }
@@ -214,29 +262,29 @@ impl World {
         self.actors[actor].released
     }
 
-    /// Two worlds with one fingerprint go on in the same ways.
+    /// Returns a hash that is equal for worlds that have the same possible futures.
     pub(super) fn fingerprint(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
-        (self.fingerprint_for_newcomers(self.ticks), &self.beliefs).hash(&mut hasher);
+        (self.fingerprint_for_newcomers(self.ticks), &self.invariants).hash(&mut hasher);
         for actor in &self.actors {
-            (actor.answers, actor.files, &actor.listing, actor.released).hash(&mut hasher);
+            (actor.history, actor.files, &actor.listing, actor.released).hash(&mut hasher);
         }
         hasher.finish()
     }
 
-    /// Of what one sees who has seen nothing before.
+    /// Returns a hash of what a newcomer can observe at `ticks`. It omits the actors' histories.
     pub(super) fn fingerprint_for_newcomers(&self, ticks: u64) -> u64 {
         let mut hasher = DefaultHasher::new();
-        (ticks, self.beliefs.highest_token, &self.life).hash(&mut hasher);
+        (ticks, self.invariants.highest_token, &self.deadlines).hash(&mut hasher);
         for (name, file) in &self.names {
-            (name, file, essence(&self.files[file])).hash(&mut hasher);
+            (name, file, relevant_fields(&self.files[file])).hash(&mut hasher);
         }
         hasher.finish()
     }
 }
 
-/// What of a record decides anything.
-pub(super) fn essence(record: &Record) -> impl Hash + use<> {
+/// Returns the fields of a record that affect the protocol's decisions.
+pub(super) fn relevant_fields(record: &Record) -> impl Hash + use<> {
     let grant = record.grant.as_ref().map(|grant| (grant.owner, grant.held, grant.deadline, grant.about.label.clone()));
     (record.generation, record.next, grant)
 }

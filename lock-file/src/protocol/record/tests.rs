@@ -1,6 +1,12 @@
+use std::time::{Duration, UNIX_EPOCH};
+
+use lock_core::{BootTime, Claim, LockName};
 use proptest::prelude::*;
 
+use super::text_format::{HEADER, MAX_TEXT_BYTES, checksum, truncate};
 use super::*;
+use crate::liveness::clock_id::ClockId;
+use crate::protocol::generation::Generation;
 
 fn record(name: &str, label: Option<&str>) -> Record {
     let mut claim = Claim::new(LockName::new(name).unwrap(), Duration::from_secs(30));
@@ -8,7 +14,7 @@ fn record(name: &str, label: Option<&str>) -> Record {
     claim.about.since = UNIX_EPOCH + Duration::from_millis(1_700_000_000_123);
     let now = BootTime::from_boot(Duration::new(12, 345));
     let record = Record::free(&claim.name, Generation(7), Generation(8), ClockId::here().unwrap());
-    record.granted(&claim, now, "file 7".parse().unwrap())
+    record.with_grant(&claim, now, "file 7".parse().unwrap())
 }
 
 #[test]
@@ -27,16 +33,16 @@ fn the_longest_record_can_be_read() {
     let mut record = record(&"\u{ffff}".repeat(LockName::MAX_BYTES / 3), Some(&"\u{ffff}".repeat(5000)));
     record.grant.as_mut().unwrap().about.host = "é".repeat(5000).into();
     let text = record.to_text();
-    assert!(text.len() <= LONGEST, "{}", text.len());
+    assert!(text.len() <= MAX_RECORD_BYTES, "{}", text.len());
     let read = Record::parse(text.as_bytes()).unwrap();
-    assert_eq!(read.grant.unwrap().about.label.unwrap().len(), LONGEST_TEXT - LONGEST_TEXT % 3);
+    assert_eq!(read.grant.unwrap().about.label.unwrap().len(), MAX_TEXT_BYTES - MAX_TEXT_BYTES % 3);
 }
 
 #[test]
 fn one_digit_in_place_makes_it_free() {
     let record = record("a", Some("label"));
     let mut bytes = record.to_text().into_bytes();
-    bytes[HELD_AT..HELD_AT + FREE.len()].copy_from_slice(FREE);
+    bytes[HELD_OFFSET..HELD_OFFSET + FREE.len()].copy_from_slice(FREE);
     let read = Record::parse(&bytes).unwrap();
     assert!(!read.grant.as_ref().unwrap().held);
     assert_eq!(read.grant.unwrap().owner, record.grant.unwrap().owner);
@@ -46,22 +52,27 @@ fn one_digit_in_place_makes_it_free() {
 fn names_reach_the_disk_before_tokens_that_are_not_reserved() {
     let here = ClockId::here().unwrap();
     let mut first = record("a", None);
-    let (next, must_reach) = first.successor(here);
-    assert_eq!((next.generation, next.reserved, must_reach), (Generation(8), Generation(8).last_reserved(), true));
-    // Its maker may have died before it was on disk.
-    assert!(next.successor(here).1);
-    (first.reserved, first.lasts) = (Generation(8), true);
-    let (second, must_reach) = first.successor(here);
+    let next = first.successor(here);
     assert_eq!(
-        (second.generation, second.reserved, second.lasts, must_reach),
+        (next.generation, next.reserved, next.needs_sync()),
+        (Generation(8), Generation(8).last_reserved(), true)
+    );
+    // The client that linked `next` may have crashed before its sync.
+    assert!(next.successor(here).needs_sync());
+
+    first.reserved = Generation(8);
+    first.is_confirmed = true;
+    let second = first.successor(here);
+    assert_eq!(
+        (second.generation, second.reserved, second.is_confirmed, second.needs_sync()),
         (Generation(8), Generation(8), true, false)
     );
-    assert!(second.successor(here).1);
-    // After a reboot, what was reserved may have been given out.
-    for lasts in [false, true] {
-        first.lasts = lasts;
-        let (next, must_reach) = first.successor(&ClockId { boot: "next".to_owned(), ..here.clone() });
-        assert_eq!((next.generation, must_reach), (Generation(9), true));
+    assert!(second.successor(here).needs_sync());
+    // Any reserved token may have been issued before a reboot.
+    for is_confirmed in [false, true] {
+        first.is_confirmed = is_confirmed;
+        let next = first.successor(&ClockId { boot: "next".to_owned(), ..here.clone() });
+        assert_eq!((next.generation, next.needs_sync()), (Generation(9), true));
     }
 }
 
@@ -72,7 +83,7 @@ fn records_of_earlier_versions_are_read() {
         text.lines().filter(|line| !["lasts", "reserved", "life", "check"].iter().any(|key| line.starts_with(key)));
     let body: String = lines.map(|line| format!("{line}\n")).collect();
     let read = Record::parse(format!("{body}check {}\n", checksum(&body)).as_bytes()).unwrap();
-    assert_eq!((read.reserved, read.lasts), (read.generation, false));
+    assert_eq!((read.reserved, read.is_confirmed), (read.generation, false));
     assert_eq!(read.grant.unwrap().life, None);
 }
 
@@ -87,7 +98,7 @@ fn a_record_cut_anywhere_is_no_record() {
 #[test]
 fn a_record_with_a_changed_byte_is_no_record() {
     let bytes = record("a", Some("label")).to_text().into_bytes();
-    for at in (0..bytes.len()).filter(|at| ![HELD_AT, LASTS_AT].contains(at)) {
+    for at in (0..bytes.len()).filter(|at| ![HELD_OFFSET, CONFIRMED_OFFSET].contains(at)) {
         for byte in [0, b'0', b'1', b'\n', b' ', 0xff] {
             let mut changed = bytes.clone();
             changed[at] = byte;
@@ -99,10 +110,11 @@ fn a_record_with_a_changed_byte_is_no_record() {
 #[test]
 fn a_checksum_makes_no_record_of_other_text() {
     let text = record("a", None).to_text();
-    let body = text.rsplit_once("check ").unwrap().0;
-    let [longer, shorter] = [format!("{body}more 1\n"), body[..body.len() - 1].to_owned()];
+    let (body, _) = text.rsplit_once("check ").unwrap();
+    let longer = format!("{body}more 1\n");
+    let shorter = body[..body.len() - 1].to_owned();
     for body in
-        ["", "\n", HEAD, &longer, &shorter, &body.replace("next 8", "next 7"), &body.replace("held 1", "held 2")]
+        ["", "\n", HEADER, &longer, &shorter, &body.replace("next 8", "next 7"), &body.replace("held 1", "held 2")]
     {
         let signed = format!("{body}check {}\n", checksum(body));
         assert!(Record::parse(signed.as_bytes()).is_err(), "{body:?}");
@@ -119,8 +131,8 @@ proptest! {
     fn whatever_a_holder_says_of_itself_is_read_back(name in "\\PC{1,40}", label: Option<String>, host: String) {
         let mut record = record(&name, label.as_deref());
         let about = &mut record.grant.as_mut().unwrap().about;
-        about.host = cut(&host).to_owned().into();
-        about.label = label.map(|label| cut(&label).to_owned());
+        about.host = truncate(&host).to_owned().into();
+        about.label = label.map(|label| truncate(&label).to_owned());
         prop_assert_eq!(Record::parse(record.to_text().as_bytes()), Ok(record));
     }
 }

@@ -20,8 +20,8 @@ const CHANGES: WatchMask = WatchMask::CREATE
     .union(WatchMask::ONLYDIR)
     .union(WatchMask::DONT_FOLLOW);
 
-/// Enough for some hundred events; more stay in the kernel's queue.
-const BUFFER: usize = 4096;
+/// The size of the buffer for a few hundred events. Further events wait in the kernel's queue.
+const BUFFER_BYTES: usize = 4096;
 
 /// Reports changes in directories. One inotify instance serves all of them, since a user may have only 128 on the whole
 /// machine.
@@ -30,7 +30,7 @@ pub(crate) struct Changes {
     stream: Mutex<Option<Arc<Stream>>>,
 }
 
-/// It lives as long as its backend, since it takes the kernel milliseconds to close one.
+/// An inotify instance. It lives as long as its backend, since the kernel takes milliseconds to close one.
 #[derive(Debug)]
 struct Stream {
     watches: Watches,
@@ -38,19 +38,19 @@ struct Stream {
     reader: JoinHandle<()>,
 }
 
-#[derive(Debug, Default)]
-struct Watched(Mutex<HashMap<WatchDescriptor, Watch>>);
+/// The directories that have subscribers.
+type Watched = Mutex<HashMap<WatchDescriptor, Watch>>;
 
-/// The kernel gives one descriptor for one directory, however often it is added.
+/// The subscribers of one directory. The kernel returns the same descriptor each time that a directory is added.
 #[derive(Debug)]
 struct Watch {
     changed: watch::Sender<()>,
-    armed: usize,
+    subscribers: usize,
 }
 
-/// A watched directory. Dropping it ends the watch.
+/// A subscription to the changes of one directory. It ends on drop.
 #[derive(Debug)]
-pub(crate) struct Armed {
+pub(crate) struct Subscription {
     stream: Arc<Stream>,
     descriptor: WatchDescriptor,
     changed: watch::Receiver<()>,
@@ -58,24 +58,30 @@ pub(crate) struct Armed {
 
 impl Changes {
     /// Watches a directory from now on. Must be called within a runtime that has I/O enabled.
-    pub(crate) fn arm(&self, directory: &Path) -> io::Result<Armed> {
-        let mut stream = lock(&self.stream);
-        // If the runtime has ended, so has the reader.
-        stream.take_if(|stream| stream.reader.is_finished());
-        let stream = match &*stream {
+    pub(crate) fn subscribe(&self, directory: &Path) -> io::Result<Subscription> {
+        let mut current = lock(&self.stream);
+        // The reader task ends with its runtime, and a new instance is then needed.
+        current.take_if(|stream| stream.reader.is_finished());
+        let stream = match &*current {
             Some(stream) => Arc::clone(stream),
-            None => Arc::clone(stream.insert(Arc::new(Stream::open()?))),
+            None => {
+                let opened = Arc::new(Stream::open()?);
+                *current = Some(Arc::clone(&opened));
+                opened
+            }
         };
-        // The descriptor may be in use already. So adding and counting it are one step, and so are removing and
-        // uncounting it.
-        let mut watched = lock(&stream.watched.0);
+
+        // Other subscribers may share the descriptor. So the kernel's watch and its count change under one lock, both
+        // here and on drop.
+        let mut watched = lock(&stream.watched);
         let descriptor = stream.watches.clone().add(directory, CHANGES)?;
-        let watch =
-            watched.entry(descriptor.clone()).or_insert_with(|| Watch { changed: watch::channel(()).0, armed: 0 });
-        watch.armed += 1;
+        let watch = watched
+            .entry(descriptor.clone())
+            .or_insert_with(|| Watch { changed: watch::Sender::new(()), subscribers: 0 });
+        watch.subscribers += 1;
         let changed = watch.changed.subscribe();
         drop(watched);
-        Ok(Armed { stream, descriptor, changed })
+        Ok(Subscription { stream, descriptor, changed })
     }
 
     pub(crate) fn close(&self) {
@@ -86,9 +92,10 @@ impl Changes {
 impl Stream {
     fn open() -> io::Result<Self> {
         let inotify = Inotify::init()?;
-        let (watches, watched) = (inotify.watches(), Arc::<Watched>::default());
-        let events = inotify.into_event_stream([0; BUFFER])?;
-        let reader = tokio::spawn(read(events, EndsAll(Arc::clone(&watched))));
+        let watches = inotify.watches();
+        let watched = Arc::<Watched>::default();
+        let events = inotify.into_event_stream([0; BUFFER_BYTES])?;
+        let reader = tokio::spawn(forward_events(events, ReaderGuard { watched: Arc::clone(&watched) }));
         Ok(Self { watches, watched, reader })
     }
 }
@@ -99,43 +106,49 @@ impl Drop for Stream {
     }
 }
 
-/// Reads until that fails or is dropped. Then all watches end.
-async fn read(mut events: EventStream<[u8; BUFFER]>, watched: EndsAll) {
+/// Forwards events to their subscribers, until a read fails or the task is dropped.
+async fn forward_events(mut events: EventStream<[u8; BUFFER_BYTES]>, guard: ReaderGuard) {
     while let Some(Ok(event)) = events.next().await {
-        let watched = lock(&watched.0.0);
+        let watched = lock(&guard.watched);
         if event.mask.contains(EventMask::Q_OVERFLOW) {
-            watched.values().for_each(|watch| watch.changed.send_replace(()));
+            // Events were lost, so any directory may have changed.
+            for watch in watched.values() {
+                watch.changed.send_replace(());
+            }
         } else if let Some(watch) = watched.get(&event.wd) {
             watch.changed.send_replace(());
         }
     }
 }
 
-struct EndsAll(Arc<Watched>);
+/// Ends all subscriptions when the reader task ends.
+struct ReaderGuard {
+    watched: Arc<Watched>,
+}
 
-impl Drop for EndsAll {
+impl Drop for ReaderGuard {
     fn drop(&mut self) {
-        lock(&self.0.0).clear();
+        lock(&self.watched).clear();
     }
 }
 
-impl Armed {
-    /// Returns when something has changed since the last time, or when nothing more will be reported.
+impl Subscription {
+    /// Returns when the directory has changed since the last call, or when the subscription has ended.
     ///
     /// # Cancel safety
     ///
-    /// Dropping it loses no change.
+    /// Dropping the future loses no change.
     pub(crate) async fn changed(&mut self) {
         let _ = self.changed.changed().await;
     }
 }
 
-impl Drop for Armed {
+impl Drop for Subscription {
     fn drop(&mut self) {
-        let mut watched = lock(&self.stream.watched.0);
+        let mut watched = lock(&self.stream.watched);
         let Some(watch) = watched.get_mut(&self.descriptor) else { return };
-        watch.armed -= 1;
-        if watch.armed == 0 {
+        watch.subscribers -= 1;
+        if watch.subscribers == 0 {
             watched.remove(&self.descriptor);
             // This fails if the directory is gone, and its watch with it.
             let _ = self.stream.watches.clone().remove(self.descriptor.clone());
@@ -153,7 +166,9 @@ mod tests {
     #[tokio::test]
     async fn every_kind_of_change_is_told() {
         let temporary = tempfile::tempdir().unwrap();
-        let [watched, one, other] = ["watched", "one", "other"].map(|name| temporary.path().join(name));
+        let watched = temporary.path().join("watched");
+        let one = temporary.path().join("one");
+        let other = temporary.path().join("other");
         fs::create_dir(&watched).unwrap();
         fs::write(&one, "x").unwrap();
         fs::write(&other, "x").unwrap();
@@ -166,9 +181,9 @@ mod tests {
             &|| fs::remove_dir(&watched),
         ];
         for change in kinds {
-            let mut armed = changes.arm(&watched).unwrap();
+            let mut subscription = changes.subscribe(&watched).unwrap();
             change().unwrap();
-            armed.changed().await;
+            subscription.changed().await;
         }
     }
 
@@ -176,21 +191,24 @@ mod tests {
     async fn watches_of_one_directory_share_a_descriptor_and_leave_none() {
         let directory = tempfile::tempdir().unwrap();
         let changes = Changes::default();
-        let first = changes.arm(directory.path()).unwrap();
-        let mut second = changes.arm(directory.path()).unwrap();
+        let first = changes.subscribe(directory.path()).unwrap();
+        let mut second = changes.subscribe(directory.path()).unwrap();
         assert_eq!(first.descriptor, second.descriptor);
         drop(first);
         fs::write(directory.path().join("1"), "").unwrap();
         second.changed().await;
         let stream = Arc::clone(&second.stream);
         drop(second);
-        assert!(lock(&stream.watched.0).is_empty());
+        assert!(lock(&stream.watched).is_empty());
     }
 
     #[tokio::test]
     async fn a_directory_that_is_not_there_is_told_at_once() {
         let directory = tempfile::tempdir().unwrap();
-        assert_eq!(Changes::default().arm(&directory.path().join("none")).unwrap_err().kind(), io::ErrorKind::NotFound);
+        assert_eq!(
+            Changes::default().subscribe(&directory.path().join("none")).unwrap_err().kind(),
+            io::ErrorKind::NotFound
+        );
     }
 
     #[test]
@@ -198,10 +216,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let changes = Changes::default();
         let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let mut armed = runtime().block_on(async { changes.arm(directory.path()).unwrap() });
+        let mut subscription = runtime().block_on(async { changes.subscribe(directory.path()).unwrap() });
         runtime().block_on(async {
-            armed.changed().await;
-            let mut again = changes.arm(directory.path()).unwrap();
+            subscription.changed().await;
+            let mut again = changes.subscribe(directory.path()).unwrap();
             fs::write(directory.path().join("1"), "").unwrap();
             again.changed().await;
         });

@@ -16,7 +16,7 @@ use lock_core::{Claim, Error, ErrorKind, FencingToken, Finding, Holder, LockName
 use tokio::net::unix::pipe;
 use tokio::time::{sleep, timeout};
 
-use self::inotify::{Armed, Changes};
+use self::inotify::{Changes, Subscription};
 use self::queue::QueuePlace;
 use crate::blocking_calls::Locks;
 use crate::executor::Executor;
@@ -24,16 +24,48 @@ use crate::storage::directory_name::directory_name;
 use crate::storage::entry_directory::ENTRIES;
 use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;
-use crate::waiting::readiness::{Outlook, is_covered, outlook};
+use crate::waiting::readiness::{self, LifeFile, Readiness, is_in_group};
 
-/// How long the way from the queue to the lock may take. A waiter that does not get there has given up or was killed.
-const WAY: Duration = Duration::from_millis(50);
+/// How long a waiter may take to acquire the lock after leaving the queue. After that, the next waiter assumes that it
+/// has given up or was killed.
+const HANDOVER_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// How often an observer checks whether a lock's first acquisition has created its directory.
 const MISSING_DIRECTORY_BACKOFF: Duration = Duration::from_secs(1);
 
-/// How often a reader checks at most whether it was force-released.
-const COVER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The minimum time between a reader's checks for a force-release.
+const GROUP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The result of a writer's attempt to join the queue of a lock.
+enum Queuing {
+    /// The writer has no reason to wait.
+    NotBlocked,
+    Joined(QueuePlace),
+    /// No place could be created, so the writer watches the lock directly.
+    NoPlace,
+}
+
+/// Whether another waiter is about to acquire the lock, so that it is not really available if it is found free.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Handover {
+    None,
+    /// The previous waiter has just left the queue.
+    ToPredecessor,
+}
+
+/// The result of [`Watcher::check`].
+struct Checked {
+    readiness: Readiness,
+    /// The subscription to the lock's directory of entries.
+    entries: Option<Subscription>,
+}
+
+/// A subscription to a lock, and the state of the lock just after it began.
+struct Observation {
+    subscription: Subscription,
+    readiness: Readiness,
+    holder: Option<Holder>,
+}
 
 /// The watches of one backend.
 #[derive(Debug)]
@@ -66,127 +98,193 @@ impl Watcher {
         self.changes.close();
     }
 
-    /// Returns when what is watched for has come.
+    /// Returns when another request for `claim` may get a different result.
     pub(crate) async fn wait(&self, claim: &Claim, what: Watching) -> Result<()> {
-        let (mut place, mut was_behind) = (None, false);
-        // Readers do not queue: they all wake together, and one would block the writer that it waits for.
-        let is_reader = claim.mode == Mode::Shared;
-        let permit = if is_reader && what == Watching::Turn { queue::reserve_files() } else { None };
-        if what == Watching::Turn && !is_reader {
-            let claim = claim.clone();
-            let joined = self.executor.run(None, move |locks| match outlook(locks, &claim, what, false)? {
-                Outlook::Ask => Ok(None),
-                // Without a place, the claim watches the directory, as the first in the queue does.
-                Outlook::Wait(_) => Ok(Some(join_queue(locks, &claim.name).unwrap_or_default())),
-            });
-            let Some(joined) = joined.await? else { return Ok(()) };
-            place = joined.map(Arc::new);
+        if what != Watching::Turn {
+            return self.watch_lock(claim, what, LifeFile::Skip, Handover::None).await;
         }
-        while let Some(own) = place.clone() {
-            let Some(before) = self.executor.run(None, move |locks| before(locks, &own)).await? else { break };
-            ends(Some(before)).await;
-            was_behind = true;
+        if claim.mode != Mode::Shared {
+            return self.wait_in_queue(claim).await;
         }
+        // Readers do not queue: they all wake together, and a queued reader would block the writer that it waits for.
+        let permit = queue::reserve_files();
+        let life_file = if permit.is_some() { LifeFile::Open } else { LifeFile::Skip };
+        self.watch_lock(claim, what, life_file, Handover::None).await
+    }
+
+    /// Waits until a writer is the first in the lock's queue, and then watches the lock.
+    async fn wait_in_queue(&self, claim: &Claim) -> Result<()> {
+        let writer = claim.clone();
+        let place = match self.executor.run(None, move |locks| join_queue_if_blocked(locks, &writer)).await? {
+            Queuing::NotBlocked => return Ok(()),
+            Queuing::NoPlace => return self.watch_lock(claim, Watching::Turn, LifeFile::Skip, Handover::None).await,
+            Queuing::Joined(place) => Arc::new(place),
+        };
+
+        let mut handover = Handover::None;
+        loop {
+            let place = Arc::clone(&place);
+            let Some(pipe) = self.executor.run(None, move |locks| predecessor_pipe(locks, &place)).await? else {
+                break;
+            };
+            closed(Some(pipe)).await;
+            handover = Handover::ToPredecessor;
+        }
+        self.watch_lock(claim, Watching::Turn, LifeFile::Open, handover).await
+    }
+
+    /// Checks the lock after each event, until the claim is [ready](Readiness::Ready).
+    async fn watch_lock(
+        &self,
+        claim: &Claim,
+        what: Watching,
+        life_file: LifeFile,
+        mut handover: Handover,
+    ) -> Result<()> {
         let name = claim.name.clone();
         let changes = Arc::clone(&self.changes);
-        let mut armed = match self.executor.run(None, move |locks| Ok(changes.arm(&directory_of(locks, &name)))).await?
-        {
-            Ok(armed) => armed,
-            // Without a directory there is no grant.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            Err(error) => return Err(Error::new(ErrorKind::Unavailable, error.to_string())),
-        };
-        let mut entries: Option<Armed> = None;
-        let reader_token = claim.token.filter(|_| is_reader && what == Watching::Grant);
+        let subscription = self.executor.run(None, move |locks| subscribe_to_lock(&changes, locks, &name)).await?;
+        // A lock without a directory has no grant.
+        let Some(mut records) = subscription else { return Ok(()) };
+        let mut entries: Option<Subscription> = None;
+        let is_holding_reader = claim.mode == Mode::Shared && what == Watching::Grant;
+        let reader_token = if is_holding_reader { claim.token } else { None };
+
         loop {
-            let watched = claim.clone();
-            let changes = Arc::clone(&self.changes);
-            let opens_pipe = place.is_some() || permit.is_some();
-            let check = move |locks: &Locks| {
-                // That directory is created for the first reader, which changes the lock's directory.
-                let path = || directory_of(locks, &watched.name).join(ENTRIES);
-                let arm = || if what == Watching::Turn { changes.arm(&path()).ok() } else { None };
-                Ok((entries.or_else(arm), outlook(locks, &watched, what, opens_pipe)?))
-            };
-            let outlook;
-            (entries, outlook) = self.executor.run(None, check).await?;
-            match outlook {
-                Outlook::Wait(holder) => tokio::select! {
-                    result = self.changed(&mut armed, reader_token, &claim.name) => result?,
-                    Some(()) = OptionFuture::from(entries.as_mut().map(Armed::changed)) => {}
-                    () = ends(holder) => {}
+            let checked = self.check(claim, what, life_file, entries).await?;
+            entries = checked.entries;
+            match checked.readiness {
+                Readiness::Pending { life_file: blocker } => tokio::select! {
+                    result = self.changed(&mut records, reader_token, &claim.name) => result?,
+                    Some(()) = OptionFuture::from(entries.as_mut().map(Subscription::changed)) => {}
+                    () = closed(blocker) => {}
                 },
-                // The claim before this one has left the queue to take the lock.
-                Outlook::Ask if was_behind => drop(timeout(WAY, armed.changed()).await),
-                Outlook::Ask => return Ok(()),
+                Readiness::Ready if handover == Handover::ToPredecessor => {
+                    let _ = timeout(HANDOVER_TIMEOUT, records.changed()).await;
+                }
+                Readiness::Ready => return Ok(()),
             }
-            was_behind = false;
+            handover = Handover::None;
         }
     }
 
-    /// Returns when the lock's directory has changed. For a reader with `token`, skips the covers that include it.
+    /// Checks the lock. A waiter first subscribes to the directory of entries, unless it has already done so.
+    async fn check(
+        &self,
+        claim: &Claim,
+        what: Watching,
+        life_file: LifeFile,
+        mut entries: Option<Subscription>,
+    ) -> Result<Checked> {
+        let claim = claim.clone();
+        let changes = Arc::clone(&self.changes);
+        let check = move |locks: &Locks| {
+            if entries.is_none() && what == Watching::Turn {
+                // This fails until the first reader creates the directory, which triggers another check.
+                entries = changes.subscribe(&directory_of(locks, &claim.name).join(ENTRIES)).ok();
+            }
+            let readiness = readiness::check(locks, &claim, what, life_file)?;
+            Ok(Checked { readiness, entries })
+        };
+        self.executor.run(None, check).await
+    }
+
+    /// Returns when the lock's directory has changed. For a reader with `token`, it ignores changes after which the
+    /// group lease still includes that token.
     ///
-    /// Every reader that joins wakes all others, so this check is cheap, and is not repeated immediately.
-    async fn changed(&self, armed: &mut Armed, token: Option<FencingToken>, name: &LockName) -> Result<()> {
+    /// Every reader that joins wakes all others, so this check is cheap and rate-limited.
+    async fn changed(
+        &self,
+        subscription: &mut Subscription,
+        token: Option<FencingToken>,
+        name: &LockName,
+    ) -> Result<()> {
         loop {
-            armed.changed().await;
+            subscription.changed().await;
             let Some(token) = token else { return Ok(()) };
             let name = name.clone();
-            if !self.executor.run(None, move |locks| is_covered(locks, &name, token)).await? {
+            if !self.executor.run(None, move |locks| is_in_group(locks, &name, token)).await? {
                 return Ok(());
             }
-            sleep(COVER_CHECK_INTERVAL).await;
+            sleep(GROUP_CHECK_INTERVAL).await;
         }
     }
 
     /// Returns when the lock's directory has changed, or the processes of its holder have exited.
-    pub(crate) async fn wait_for_other_holder(&self, name: &LockName, seen: Option<&Holder>) -> Result<()> {
+    pub(crate) async fn wait_for_other_holder(&self, name: &LockName, last_holder: Option<&Holder>) -> Result<()> {
         let claim = Claim::new(name.clone(), Duration::ZERO);
         let changes = Arc::clone(&self.changes);
-        let arm = move |locks: &Locks| match changes.arm(&directory_of(locks, &claim.name)) {
-            Ok(armed) => Ok(Some((armed, outlook(locks, &claim, Watching::Turn, true)?, locks.inspect(&claim.name)?))),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(Error::new(ErrorKind::Unavailable, error.to_string())),
+        let observe = move |locks: &Locks| {
+            let Some(subscription) = subscribe_to_lock(&changes, locks, &claim.name)? else { return Ok(None) };
+            let readiness = readiness::check(locks, &claim, Watching::Turn, LifeFile::Open)?;
+            let holder = locks.inspect(&claim.name)?;
+            Ok(Some(Observation { subscription, readiness, holder }))
         };
-        let (mut armed, outlook, holder) = loop {
-            match self.executor.run(None, arm.clone()).await? {
-                Some(armed) => break armed,
+        let Observation { mut subscription, readiness, holder } = loop {
+            match self.executor.run(None, observe.clone()).await? {
+                Some(observation) => break observation,
                 None => sleep(MISSING_DIRECTORY_BACKOFF).await,
             }
         };
-        if holder.as_ref().map(|holder| &holder.owner) != seen.map(|seen| &seen.owner) {
+
+        if holder.as_ref().map(|holder| &holder.owner) != last_holder.map(|last_holder| &last_holder.owner) {
             return Ok(());
         }
-        let life = match outlook {
-            Outlook::Wait(life) => life,
-            Outlook::Ask => None,
+        let life_file = match readiness {
+            Readiness::Pending { life_file } => life_file,
+            Readiness::Ready => None,
         };
         tokio::select! {
-            () = armed.changed() => Ok(()),
-            () = ends(life) => Ok(()),
+            () = subscription.changed() => Ok(()),
+            () = closed(life_file) => Ok(()),
         }
     }
 }
 
-/// Puts a claim at the end of the queue for its lock; `None` where there is none.
-fn join_queue(locks: &Locks, name: &LockName) -> Result<Option<QueuePlace>> {
-    let Some(root) = Root::open(&locks.config)? else { return Ok(None) };
-    QueuePlace::last(&Temporaries::of_waiters(&root)?, name)
+/// Subscribes to the changes of a lock's directory. Returns `None` if the directory does not exist.
+fn subscribe_to_lock(changes: &Changes, locks: &Locks, name: &LockName) -> Result<Option<Subscription>> {
+    match changes.subscribe(&directory_of(locks, name)) {
+        Ok(subscription) => Ok(Some(subscription)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Error::new(ErrorKind::Unavailable, error.to_string())),
+    }
 }
 
-/// The end of the place before this one, if there is one.
-fn before(locks: &Locks, place: &QueuePlace) -> Result<Option<File>> {
+fn join_queue_if_blocked(locks: &Locks, writer: &Claim) -> Result<Queuing> {
+    if let Readiness::Ready = readiness::check(locks, writer, Watching::Turn, LifeFile::Skip)? {
+        return Ok(Queuing::NotBlocked);
+    }
+    match join_queue(locks, &writer.name) {
+        Ok(Some(place)) => Ok(Queuing::Joined(place)),
+        Ok(None) | Err(_) => Ok(Queuing::NoPlace),
+    }
+}
+
+/// Returns a new place at the end of a lock's queue, if one is available.
+fn join_queue(locks: &Locks, name: &LockName) -> Result<Option<QueuePlace>> {
     let Some(root) = Root::open(&locks.config)? else { return Ok(None) };
-    place.before(&Temporaries::of_waiters(&root)?)
+    QueuePlace::join(&Temporaries::open_for_waiters(&root)?, name)
+}
+
+/// Opens the pipe of the waiter ahead of `place`, if there is one.
+fn predecessor_pipe(locks: &Locks, place: &QueuePlace) -> Result<Option<File>> {
+    let Some(root) = Root::open(&locks.config)? else { return Ok(None) };
+    place.predecessor_pipe(&Temporaries::open_for_waiters(&root)?)
 }
 
 fn directory_of(locks: &Locks, name: &LockName) -> PathBuf {
     locks.config.directory().join(directory_name(name))
 }
 
-/// Returns when nobody has the other end of a pipe any more.
-async fn ends(pipe: Option<File>) {
-    let Some(Ok(pipe)) = pipe.map(pipe::Receiver::from_file) else { return pending().await };
-    // Nothing is ever written to it. It becomes readable when nobody has it open for writing.
-    while pipe.readable().await.is_ok() && !matches!(pipe.try_read(&mut [0]), Ok(0)) {}
+/// Returns when all writers have closed `pipe`. Never returns if there is no usable pipe.
+async fn closed(pipe: Option<File>) {
+    let Some(file) = pipe else { return pending().await };
+    let Ok(receiver) = pipe::Receiver::from_file(file) else { return pending().await };
+    // Nothing is ever written to the pipe, so the only real event is the end of file.
+    while receiver.readable().await.is_ok() {
+        let is_end_of_file = matches!(receiver.try_read(&mut [0]), Ok(0));
+        if is_end_of_file {
+            return;
+        }
+    }
 }

@@ -9,10 +9,10 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::platform::is_in_use;
 use crate::storage::directory_name::directory_name;
-use crate::storage::temporaries::{SECONDS, Temporaries};
+use crate::storage::temporaries::{SECONDS_DIGITS, Temporaries};
 
-/// How many claims of this process stand in queues at once. Each takes two open files. The others watch their lock's
-/// directory.
+/// Limits how many claims of this process are queued concurrently, since each needs two open files. Further claims
+/// watch their lock's directory instead.
 static PLACES: PerProcess<Semaphore> = PerProcess::new(|_| Semaphore::new(64));
 
 /// Permits one more waiter to keep pipes open, unless this process has too many.
@@ -20,42 +20,43 @@ pub(crate) fn reserve_files() -> Option<SemaphorePermit<'static>> {
     PLACES.get().try_acquire().ok()
 }
 
-/// The place of a claim among all that wait for the same lock, in whatever process.
+/// A claim's place among the waiters for one lock, across all processes.
 ///
-/// Only the first in the queue watches the lock; everybody else watches the one before. So a lock that comes free wakes
-/// up the next two and not a crowd. This promises no order: whoever asks when the lock is free gets it.
+/// Only the first waiter watches the lock, and each other waiter watches its predecessor. So a release wakes two
+/// waiters instead of all. This guarantees no order: any client that finds the lock free can acquire it.
 ///
-/// A place is a pipe that its process has open, so that the next one is told when the place is gone, whatever happens.
+/// A place is a pipe that its process keeps open, so the next waiter is notified even if that process is killed.
 #[derive(Debug)]
 pub(crate) struct QueuePlace {
-    /// The lock's directory and the time, in a fixed length, so that the places in one queue sort by their names.
+    /// `<lock directory>.<time><random>`. The numbers have a fixed width, so the names of one queue sort by time.
     name: String,
     path: PathBuf,
-    _end: File,
+    _pipe: File,
     _permit: SemaphorePermit<'static>,
 }
 
 impl QueuePlace {
-    /// The last place in the queue for a lock; `None` when this process has enough of them.
-    pub(crate) fn last(pipes: &Temporaries<'_>, lock: &LockName) -> Result<Option<Self>> {
+    /// Joins the end of a lock's queue. Returns `None` if this process has too many queued claims.
+    pub(crate) fn join(pipes: &Temporaries<'_>, lock: &LockName) -> Result<Option<Self>> {
         let Some(permit) = reserve_files() else { return Ok(None) };
         let now = Clock::system().now().since_boot();
-        let (seconds, nanos) = (now.as_secs(), now.subsec_nanos());
-        let name = format!("{}.{seconds:0SECONDS$}{nanos:09}{:08x}", directory_name(lock), fastrand::u32(..));
-        let (path, end) = pipes.create_in_use(&name, OFlag::O_CLOEXEC)?;
-        Ok(Some(Self { name, path, _end: end, _permit: permit }))
+        let seconds = now.as_secs();
+        let nanos = now.subsec_nanos();
+        let name = format!("{}.{seconds:0SECONDS_DIGITS$}{nanos:09}{:08x}", directory_name(lock), fastrand::u32(..));
+        let pipe = pipes.create_in_use(&name, OFlag::O_CLOEXEC)?;
+        Ok(Some(Self { path: pipes.path_of(&name), name, _pipe: pipe, _permit: permit }))
     }
 
-    /// The end of the place before this one; `None` for the first in the queue.
-    pub(crate) fn before(&self, pipes: &Temporaries<'_>) -> Result<Option<File>> {
-        let queue = self.name.rfind('.').map_or("", |end| &self.name[..=end]);
-        let mut before = pipes.names()?;
-        before.retain(|name| name.len() == self.name.len() && name.starts_with(queue) && *name < self.name);
-        before.sort_unstable();
-        while let Some(name) = before.pop() {
-            match pipes.other_end(&name) {
+    /// Opens the pipe of the nearest live waiter ahead. Returns `None` for the first in the queue.
+    pub(crate) fn predecessor_pipe(&self, pipes: &Temporaries<'_>) -> Result<Option<File>> {
+        let queue_prefix = self.name.rfind('.').map_or("", |dot| &self.name[..=dot]);
+        let mut ahead = pipes.names()?;
+        ahead.retain(|name| name.len() == self.name.len() && name.starts_with(queue_prefix) && *name < self.name);
+        ahead.sort_unstable();
+        while let Some(name) = ahead.pop() {
+            match pipes.open_for_probe(&name) {
                 Some(pipe) if is_in_use(&pipe) => return Ok(Some(pipe)),
-                // Its process was killed. In a shared directory only its owner can remove it.
+                // The waiter was killed. In a shared directory, only the pipe's owner can remove it.
                 Some(_) => pipes.remove(&name),
                 None => {}
             }
@@ -64,7 +65,7 @@ impl QueuePlace {
     }
 }
 
-/// Leaves the queue. Nobody waits for that, since it may take long on a disk that hangs.
+/// Leaves the queue. The pipe is unlinked in the background, since a stalled disk could block the caller.
 impl Drop for QueuePlace {
     fn drop(&mut self) {
         let path = std::mem::take(&mut self.path);
