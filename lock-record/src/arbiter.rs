@@ -12,11 +12,11 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::capacity::Client;
-use crate::expiring_map::Recent;
+use crate::expiring_map::ExpiringMap;
 use crate::key::{Key, Kind};
 use crate::record::Record;
 use crate::store::{Snapshot, Store};
-use crate::store_access::Records;
+use crate::store_access::StoreAccess;
 use crate::time::ServerTime;
 use crate::traffic::{Pause, Traffic};
 
@@ -29,9 +29,11 @@ const CONFLICTS_PER_REQUEST: u32 = 3;
 /// A pause covers an attempt that has just begun, the backoff, and the next attempt.
 const ATTEMPTS_PER_PAUSE: u32 = 3;
 
-/// Clients that have seen a pause late must resume with the others. Otherwise their writes would spoil the next one.
+/// How often a client rereads the record during a pause. A client that saw the pause late has to resume with the
+/// others, or its writes would disturb the next pause.
 const READS_PER_PAUSE: u32 = 6;
 
+/// How many writes of a lock's record pass between two checks for a requested pause.
 const WRITES_PER_CHECK: u32 = 8;
 
 /// Without a second holder or waiter, no grant is at risk, and the checks would slow an uncontended lock.
@@ -60,36 +62,48 @@ impl Contender {
         self.attempt_time() * ATTEMPTS_PER_PAUSE
     }
 
-    /// Returns whether it may replace `stored` with `record` during `pause`.
+    /// Returns whether this client may replace `stored` with `record` during `pause`.
     fn is_exempt(self, is_starving: bool, pause: Pause, stored: &Record, record: &Record, now: ServerTime) -> bool {
-        match stored.overdue_holders(now) {
-            _ if pause.client == self.client.id => true,
-            // In a large crowd all clients are starving, so only those of about the requester's speed share its pause.
-            0 => is_starving && self.client.attempt_time * ATTEMPTS_PER_PAUSE * 3 / 2 >= pause.duration(),
-            overdue => record.overdue_holders(now) < overdue,
+        if pause.client == self.client.id {
+            return true;
         }
+        // While holders are overdue, only a write that extends or releases one of them is exempt.
+        let overdue = stored.overdue_holders(now);
+        if overdue > 0 {
+            return record.overdue_holders(now) < overdue;
+        }
+        // Under heavy contention all clients starve, so only those about as slow as the requester share its pause.
+        let own_pause = self.client.attempt_time * ATTEMPTS_PER_PAUSE;
+        let is_similarly_slow = own_pause * 3 / 2 >= pause.duration();
+        is_starving && is_similarly_slow
     }
 }
 
-/// A client's attempts at one record since the last that has succeeded.
+/// A client's attempts at one record since its last success.
 struct Attempts {
     first_conflict: Option<Instant>,
     conflicts: u32,
     backoff: Backoff,
-    /// The ID and the start of the last pause for which it has waited.
-    pause: Option<(u32, Instant)>,
+    /// The last pause for which the client has waited.
+    pause: Option<SeenPause>,
     /// Set once the client is starving.
     request: Option<AbortOnDropHandle<()>>,
 }
 
+#[derive(Clone, Copy)]
+struct SeenPause {
+    id: u32,
+    seen_at: Instant,
+}
+
 pub(crate) struct Arbiter<S: Store> {
-    records: Arc<Records<S>>,
-    attempts: Mutex<Recent<Attempts>>,
+    records: Arc<StoreAccess<S>>,
+    attempts: Mutex<ExpiringMap<Attempts>>,
 }
 
 impl<S: Store> Arbiter<S> {
-    pub(crate) fn new(records: Arc<Records<S>>) -> Self {
-        Self { records, attempts: Mutex::new(Recent::new(MAX_AGE)) }
+    pub(crate) fn new(records: Arc<StoreAccess<S>>) -> Self {
+        Self { records, attempts: Mutex::new(ExpiringMap::new(MAX_AGE)) }
     }
 
     /// Updates the traffic of a record that is about to be written. Returns a delay if the write has to wait.
@@ -100,34 +114,59 @@ impl<S: Store> Arbiter<S> {
         record: &mut Record,
         contender: Contender,
     ) -> Option<Duration> {
-        let stored = snapshot.stored.as_ref()?.record.as_ref().ok()?;
+        let stored = snapshot.valid_record()?;
         if key.kind != Kind::Lock || !is_recent(&self.records, stored, snapshot.now) {
             record.traffic = Traffic::default();
             return None;
         }
-        if let Some(pause) = record.traffic.pause
-            && let is_starving = self.with_attempts(key, |attempts| attempts.request.is_some())
-            && !contender.is_exempt(is_starving, pause, stored, record, snapshot.now)
-            && let Some(waited) = self.with_attempts(key, |attempts| attempts.wait_for(pause, contender))
-        {
-            // An extension may request a much longer TTL than its lease has.
-            let margin = self.records.store.properties().margin();
-            let changed = stored.holders.iter().filter(|entry| !record.holders.contains(entry));
-            let limits = changed.filter_map(|entry| entry.ttl(margin)).map(max_pause);
-            let duration = limits.fold(pause.duration().min(contender.max_pause), Ord::min);
-            if waited < duration {
-                return Some((duration - waited).min(duration / READS_PER_PAUSE).max(MIN_BACKOFF));
-            }
-            record.traffic.pause = None;
+        if let Some(delay) = self.apply_pause(key, stored, record, snapshot.now, contender) {
+            return Some(delay);
         }
+
         let is_contended = stored.holders.len() + stored.queue.waiters.len() > 1;
         let interval = if is_contended { WRITES_PER_CHECK } else { UNCONTENDED_WRITES_PER_CHECK };
         record.traffic.writes = record.traffic.writes.saturating_add(1);
         if record.traffic.writes >= interval && contender.attempt_time() < contender.max_pause {
             let limit = contender.max_pause.min(contender.needed_pause());
-            let request = timeout(limit, read_request(&self.records, key)).await;
-            record.traffic.serve(request.ok().flatten());
+            let request = timeout(limit, read_request(&self.records, key)).await.unwrap_or(None);
+            record.traffic.serve(request);
         }
+        None
+    }
+
+    /// Returns the delay before the next attempt, if the record's pause holds back this write. Once the client has
+    /// waited for the whole pause, it is removed from `record`.
+    fn apply_pause(
+        &self,
+        key: &Key,
+        stored: &Record,
+        record: &mut Record,
+        now: ServerTime,
+        contender: Contender,
+    ) -> Option<Duration> {
+        let pause = record.traffic.pause?;
+        let is_starving = self.with_attempts(key, |attempts| attempts.request.is_some());
+        if contender.is_exempt(is_starving, pause, stored, record, now) {
+            return None;
+        }
+        let waited = self.with_attempts(key, |attempts| attempts.wait_for(pause, contender))?;
+
+        // An extension may request a much longer TTL than its lease has, so the stored TTL limits the wait too.
+        let margin = self.records.store.properties().margin();
+        let mut duration = pause.duration().min(contender.max_pause);
+        for entry in &stored.holders {
+            let is_changed = !record.holders.contains(entry);
+            if is_changed && let Some(ttl) = entry.ttl(margin) {
+                duration = duration.min(max_pause(ttl));
+            }
+        }
+
+        if waited < duration {
+            let remaining = duration - waited;
+            let read_interval = duration / READS_PER_PAUSE;
+            return Some(remaining.min(read_interval).max(MIN_BACKOFF));
+        }
+        record.traffic.pause = None;
         None
     }
 
@@ -139,17 +178,25 @@ impl<S: Store> Arbiter<S> {
             let elapsed = attempts.first_conflict.get_or_insert_with(Instant::now).elapsed();
             let is_due = attempts.conflicts >= CONFLICTS_PER_REQUEST && elapsed >= contender.max_pause / 4;
             if is_due && key.kind == Kind::Lock {
-                let millis = contender.needed_pause().as_millis() as u64;
-                let pause = Pause { id: fastrand::u32(..), client: contender.client.id, millis };
-                let request = write_request(Arc::clone(&self.records), request_key(key), pause, served);
-                // It is repeated if the conflicts continue.
-                let task = tokio::spawn(async { _ = timeout(MAX_AGE, request).await });
-                attempts.request = Some(AbortOnDropHandle::new(task));
+                attempts.request = Some(self.request_pause(key, served, contender));
                 attempts.conflicts = 0;
             }
-            let backoff = attempts.backoff.advance();
-            jitter(if attempts.request.is_some() { backoff.min(attempt_time) } else { backoff }, fastrand::f32())
+
+            let mut backoff = attempts.backoff.advance();
+            if attempts.request.is_some() {
+                // A longer backoff could miss the requested pause.
+                backoff = backoff.min(attempt_time);
+            }
+            jitter(backoff, fastrand::f32())
         })
+    }
+
+    /// Writes a request for a pause in the background. Errors are ignored, since further conflicts repeat the request.
+    fn request_pause(&self, key: &Key, served: Option<u32>, contender: Contender) -> AbortOnDropHandle<()> {
+        let millis = contender.needed_pause().as_millis() as u64;
+        let pause = Pause { id: fastrand::u32(..), client: contender.client.id, millis };
+        let request = write_request(Arc::clone(&self.records), request_key(key), pause, served);
+        AbortOnDropHandle::new(tokio::spawn(async { _ = timeout(MAX_AGE, request).await }))
     }
 
     pub(crate) fn on_success(&self, key: &Key) {
@@ -174,11 +221,16 @@ impl Attempts {
         Self { first_conflict: None, conflicts: 0, backoff: BACKOFF, pause: None, request: None }
     }
 
-    /// Returns how long the contender has waited for `pause`, or `None` if it is an extension's second one.
+    /// Returns how long the contender has waited for `pause`, or `None` if it need not wait.
     fn wait_for(&mut self, pause: Pause, contender: Contender) -> Option<Duration> {
-        self.pause.take_if(|(id, _)| *id != pause.id && !contender.is_extension);
-        let (id, seen_at) = *self.pause.get_or_insert((pause.id, Instant::now()));
-        (id == pause.id).then(|| seen_at.elapsed())
+        let seen = match self.pause {
+            Some(seen) if seen.id == pause.id => seen,
+            // An extension waits for at most one pause.
+            Some(_) if contender.is_extension => return None,
+            _ => SeenPause { id: pause.id, seen_at: Instant::now() },
+        };
+        self.pause = Some(seen);
+        Some(seen.seen_at.elapsed())
     }
 }
 
@@ -187,11 +239,12 @@ pub(crate) fn max_pause(ttl: Duration) -> Duration {
     ttl / 8
 }
 
-fn is_recent<S: Store>(records: &Records<S>, record: &Record, now: ServerTime) -> bool {
+fn is_recent<S: Store>(records: &StoreAccess<S>, record: &Record, now: ServerTime) -> bool {
     now.since(record.written) < MAX_AGE + records.store.properties().margin()
 }
 
-/// If long names share a key, or a lock has it too, that can only cause a needless pause or conflict.
+/// Returns the key of the record for a lock's pause requests. A collision with another truncated name or with a lock
+/// can only cause a needless pause or conflict.
 fn request_key(key: &Key) -> Key {
     let mut name = key.name.to_string();
     while name.len() + REQUEST_SUFFIX.len() > LockName::MAX_BYTES {
@@ -201,21 +254,30 @@ fn request_key(key: &Key) -> Key {
 }
 
 /// Ignores errors, since the client may have permissions only for the lock's own record.
-async fn read_request<S: Store>(records: &Records<S>, key: &Key) -> Option<Pause> {
+async fn read_request<S: Store>(records: &StoreAccess<S>, key: &Key) -> Option<Pause> {
     let key = request_key(key);
     let snapshot = records.read(&key).await.ok()?;
     let record = snapshot.record(&key).ok()?;
     if is_recent(records, &record, snapshot.now) { record.request } else { None }
 }
 
-/// Keeps a pending request for a pause that is at least as long.
-async fn write_request<S: Store>(records: Arc<Records<S>>, key: Key, pause: Pause, served: Option<u32>) -> Result<()> {
+/// Stores a request for `pause`, unless a pause that is at least as long is already requested.
+async fn write_request<S: Store>(
+    records: Arc<StoreAccess<S>>,
+    key: Key,
+    pause: Pause,
+    served: Option<u32>,
+) -> Result<()> {
     let snapshot = records.read(&key).await?;
     let mut record = snapshot.record(&key)?;
-    let suffices = |other: Pause| Some(other.id) != served && other.millis >= pause.millis;
-    if !(record.request.is_some_and(suffices) && is_recent(&records, &record, snapshot.now)) {
-        record.request = Some(pause);
-        records.write(&key, &snapshot, &mut record).await?;
+    if let Some(other) = record.request
+        && Some(other.id) != served
+        && other.millis >= pause.millis
+        && is_recent(&records, &record, snapshot.now)
+    {
+        return Ok(());
     }
+    record.request = Some(pause);
+    records.write(&key, &snapshot, &mut record).await?;
     Ok(())
 }

@@ -18,7 +18,8 @@ use crate::store::{Snapshot, Store};
 use crate::time::ServerTime;
 use crate::watermark;
 
-/// The test lock on a store that may be unable to delete it. A migration recognizes it by this form.
+/// The name of the preflight's test lock, on a store that may be unable to delete it. A migration recognizes test locks
+/// by the form of this name.
 const SHARED_TRIAL: &str = "trial of ffffffffffffffffffffffffffffffff";
 
 /// A lock backend that keeps each lock in one record of the store `S`.
@@ -46,10 +47,11 @@ impl<S: Store> Backend for RecordBackend<S> {
         let properties = self.driver.store.properties();
         let mut capabilities = Capabilities::new(Scope::Network, properties.assumption);
         capabilities.expiry_clock = ExpiryClock::ServerWall;
-        // The deadline includes the margin, and the reading that finds it expired can be as far behind.
+        // The margin counts twice: each deadline includes it, and a contender's reading of the clock can lag by it.
         capabilities.expiry_slack = properties.margin() * 2;
         capabilities.ttl_min = capabilities.ttl_min.max(properties.clock_step);
-        (capabilities.fencing, capabilities.restart) = properties.guarantees();
+        capabilities.fencing = properties.fencing();
+        capabilities.restart = properties.restart();
         capabilities.is_failover_safe = properties.durability == Some(Durability::Consensus);
         capabilities.has_best_effort_order = true;
         capabilities.wakeup = properties.notice;
@@ -106,13 +108,16 @@ impl<S: Store> Backend for RecordBackend<S> {
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        let differs = |holder: Option<&Holder>| holder.map(|holder| &holder.owner) != seen.map(|seen| &seen.owner);
-        self.driver
-            .watch(&Kind::Lock.key(name), Watching::Grant, |record, now| differs(record.into_holders(now).first()))
-            .await;
+        let seen_owner = seen.map(|holder| &holder.owner);
+        let has_changed = |record: Record, now: ServerTime| {
+            let holders = record.into_holders(now);
+            holders.first().map(|holder| &holder.owner) != seen_owner
+        };
+        self.driver.watch(&Kind::Lock.key(name), Watching::Grant, has_changed).await;
     }
 
-    // Not batched: one write could otherwise grant the lock to two writers in turn, and has only one revision.
+    // This is not batched. One write could otherwise grant the lock to two writers in turn, and its single revision
+    // would give both the same token.
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let key = Kind::Lock.key(name);
         let decide = |snapshot: &Snapshot<S::Version>| {
@@ -131,7 +136,7 @@ impl<S: Store> Backend for RecordBackend<S> {
         let mut holders: Vec<Holder> = records
             .into_iter()
             .filter_map(|stored| stored.record.ok())
-            .filter(|record| record.name.as_str().starts_with(prefix) && Some(&record.name) > after)
+            .filter(|record| record.name.as_str().starts_with(prefix) && after.is_none_or(|after| record.name > *after))
             .filter_map(|record| record.into_holders(now).into_iter().next())
             .collect();
         holders.sort_by(|one, other| one.name.cmp(&other.name));

@@ -2,6 +2,7 @@
 //!
 //! A batch makes one attempt. After a conflict, its calls join the next batch.
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,10 +18,11 @@ use crate::key::{Key, Kind};
 use crate::queue::WaiterState;
 use crate::record::Record;
 use crate::retries::Retries;
+use crate::rules::Transaction;
 use crate::store::{Snapshot, Store};
 
-/// How long a batch delays the next one. Its connection may be dead, and the next one may be an extension's retry.
-/// On a slow link, the limit grows to the time of two attempts, but at most fourfold.
+/// How long a batch can delay the next one. The limit matters if its connection is dead and the next batch retries an
+/// extension. On a slow link, the limit grows to the time of two attempts, but at most fourfold.
 const MAX_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,8 +51,8 @@ struct Call {
 }
 
 impl Call {
-    /// Returns whether an earlier attempt has shown that the grant lasted until this release, which a proxy may have
-    /// resent. `current` is the stored record.
+    /// Returns whether an earlier attempt of this release found the grant held. If a proxy has resent that attempt's
+    /// write, the write took effect although it reported a conflict. `current` is the stored record.
     fn was_held(&self, current: Option<&Record>) -> bool {
         match &self.conflict {
             Some(Obstacle::Conflict) => true,
@@ -63,24 +65,37 @@ impl Call {
         if self.claim.is_last_retry { Duration::ZERO } else { max_pause(self.claim.ttl) }
     }
 
-    /// Returns a refusal for a waiter whose next request can repeat the failed write. A wait that ends meanwhile is
-    /// then a timeout, and not an outage. With a place, the core releases the claim even if the write took effect.
+    /// Turns a waiter's failed write into a refusal, if its next request can repeat the write. A wait that ends before
+    /// then reports a timeout instead of an outage. The refusal has a place, so lock-core releases the claim even if
+    /// the write took effect.
     fn refusal(&self, unconfirmed: Option<Result<Outcome>>, may_end_in_pause: bool) -> Option<Contention> {
         if self.operation != Operation::Acquire || !self.claim.may_queue {
             return None;
         }
-        let place = match unconfirmed {
-            Some(Ok(Outcome::Acquire(Attempt::Contended(contention)))) => contention.place,
-            _ => None,
-        };
-        let state = match (WaiterState::of(&self.claim), place.as_ref().and_then(WaiterState::parse)) {
-            (Some(state), _) => state,
-            (None, Some(state)) if !state.is_stored => state,
-            // Its next refusal gives it a ticket.
-            _ if may_end_in_pause => WaiterState { ticket: u64::MAX, is_stored: false },
-            _ => return None,
+        let state = if let Some(state) = WaiterState::of(&self.claim) {
+            state
+        } else if let Some(state) = waiter_state(unconfirmed)
+            && !state.is_stored
+        {
+            state
+        } else if may_end_in_pause {
+            // The waiter gets a real ticket with its next refusal.
+            WaiterState { ticket: u64::MAX, is_stored: false }
+        } else {
+            return None;
         };
         Some(Contention::new().with_place(state.into_place()))
+    }
+
+    fn apply(&self, transaction: &mut Transaction, current: Option<&Record>) -> Result<Outcome> {
+        match self.operation {
+            Operation::Acquire => transaction.acquire(&self.claim).map(Outcome::Acquire),
+            Operation::Extend => Ok(Outcome::Extend(transaction.extend(&self.claim))),
+            Operation::Release => {
+                let release = transaction.release(&self.claim);
+                Ok(Outcome::Release(if self.was_held(current) { Release::Released } else { release }))
+            }
+        }
     }
 
     fn finish(self, outcome: Result<Outcome>) {
@@ -88,7 +103,13 @@ impl Call {
     }
 }
 
-/// For each call, unless it was cancelled.
+/// Returns the waiter's state if `outcome` is a refusal that has one.
+fn waiter_state(outcome: Option<Result<Outcome>>) -> Option<WaiterState> {
+    let Ok(Outcome::Acquire(Attempt::Contended(contention))) = outcome? else { return None };
+    WaiterState::parse(&contention.place?)
+}
+
+/// The outcome of each call of a batch, or `None` for a cancelled call.
 type Outcomes = Vec<Option<Result<Outcome>>>;
 
 pub(crate) struct Batcher<S: Store> {
@@ -103,28 +124,33 @@ impl<S: Store> Batcher<S> {
     }
 
     pub(crate) async fn call(self: &Arc<Self>, operation: Operation, claim: &Claim) -> Result<Outcome> {
-        let (reply, mut outcome) = mpsc::channel(1);
+        let (reply, mut receiver) = mpsc::channel(1);
         let scope = CallScope::current();
         let call = Call { operation, claim: claim.clone(), reply, scope, retries: Retries::default(), conflict: None };
         self.enqueue(&claim.name, vec![call]);
         let aborted = || Err(Error::new(ErrorKind::Unavailable, "the request was aborted"));
-        // It has an eighth of its TTL, which can be less than `MAX_DELAY`. No other call overtakes a batch sooner: on
-        // a store that is merely slow, the batches would conflict, and each conflict would start more of them.
+        // An extension's last retry has only an eighth of its TTL left, which can be less than `MAX_DELAY`. So it
+        // overtakes the running batch after half of that time. Other calls must not: on a store that is merely slow,
+        // the batches would conflict, and each conflict would start more of them.
         if claim.is_last_retry {
-            match timeout(claim.ttl / 16, outcome.recv()).await {
+            match timeout(claim.ttl / 16, receiver.recv()).await {
                 Ok(outcome) => return outcome.unwrap_or_else(aborted),
                 Err(_) => self.start_if_queued(claim),
             }
         }
-        outcome.recv().await.unwrap_or_else(aborted)
+        receiver.recv().await.unwrap_or_else(aborted)
     }
 
     fn enqueue(self: &Arc<Self>, name: &LockName, calls: Vec<Call>) {
-        let start = || {
-            tokio::spawn(Arc::clone(self).serve(name.clone()));
-            Vec::new()
+        let mut queues = lock(&self.queues);
+        let queue = match queues.entry(name.clone()) {
+            Entry::Occupied(served) => served.into_mut(),
+            Entry::Vacant(unserved) => {
+                tokio::spawn(Arc::clone(self).serve(name.clone()));
+                unserved.insert(Vec::new())
+            }
         };
-        lock(&self.queues).entry(name.clone()).or_insert_with(start).extend(calls);
+        queue.extend(calls);
     }
 
     fn start_if_queued(self: &Arc<Self>, claim: &Claim) {
@@ -139,7 +165,9 @@ impl<S: Store> Batcher<S> {
         while let Some(calls) = self.next_batch(&name) {
             let limit = (self.driver.client().attempt_time * 2).clamp(MAX_DELAY, MAX_DELAY * 4);
             let batch = tokio::spawn(Arc::clone(&self).run(Kind::Lock.key(&name), calls));
-            if let Ok(Ok(Some(delay))) = timeout(limit, batch).await
+            // After the limit, the batch continues in the background.
+            let Ok(finished) = timeout(limit, batch).await else { continue };
+            if let Ok(Some(delay)) = finished
                 && !delay.is_zero()
             {
                 sleep(delay).await;
@@ -147,6 +175,7 @@ impl<S: Store> Batcher<S> {
         }
     }
 
+    /// Takes the queued calls. If there are none, it removes the name, and the serving task must end.
     fn next_batch(&self, name: &LockName) -> Option<Vec<Call>> {
         let mut queues = lock(&self.queues);
         let calls = queues.remove(name).filter(|calls| !calls.is_empty())?;
@@ -172,28 +201,36 @@ impl<S: Store> Batcher<S> {
                 }
             }
             Ok(Attempted::Retry(retry)) => return self.retry(&key.name, calls, retry),
-            Err(error) => calls.into_iter().for_each(|call| call.finish(Err(error.clone()))),
+            Err(error) => {
+                for call in calls {
+                    call.finish(Err(error.clone()));
+                }
+            }
         }
         None
     }
 
+    /// Queues the calls that get another attempt, and finishes the others. Returns the delay if any were queued.
     fn retry(self: &Arc<Self>, name: &LockName, calls: Vec<Call>, retry: Retry<Outcomes>) -> Option<Duration> {
         let Retry { delay, obstacle, unconfirmed } = retry;
-        let mut unconfirmed = unconfirmed.into_iter().flatten();
+        let mut outcomes = unconfirmed.unwrap_or_default().into_iter();
         let mut retried = Vec::new();
         for mut call in calls {
             let mut limit = self.driver.request_timeout();
-            let unconfirmed = unconfirmed.next().flatten();
-            if obstacle != Obstacle::Pause && matches!(unconfirmed, Some(Ok(Outcome::Release(Release::Released)))) {
+            let unconfirmed = outcomes.next().flatten();
+            let found_grant = matches!(unconfirmed, Some(Ok(Outcome::Release(Release::Released))));
+            if found_grant && obstacle != Obstacle::Pause {
                 call.conflict = Some(obstacle.clone());
             }
+
             let may_end_in_pause = obstacle == Obstacle::Pause && call.claim.remaining_wait < limit;
             if let Some(refusal) = call.refusal(unconfirmed, may_end_in_pause) {
                 call.finish(Ok(Outcome::Acquire(Attempt::Contended(refusal.with_retry_after(delay)))));
                 continue;
             }
+
             if call.operation == Operation::Extend {
-                // After that, the core would report a missing response in place of the conflicts.
+                // If the call took longer, lock-core would report a missing response instead of the conflicts.
                 limit = limit.min(call.claim.ttl / 4);
             }
             // Even on a slow store, one conflict does not fail a call. An extension is retried by the core.
@@ -204,6 +241,7 @@ impl<S: Store> Batcher<S> {
                 Err(error) => call.finish(Err(error)),
             }
         }
+
         retried.retain(|call| !call.reply.is_closed());
         if retried.is_empty() {
             return None;
@@ -213,24 +251,26 @@ impl<S: Store> Batcher<S> {
     }
 
     fn decide(&self, key: &Key, snapshot: &Snapshot<S::Version>, calls: &[Call]) -> Result<Decision<Outcomes>> {
-        // This has to follow the read: the snapshot may already include the release of a cancelled call's claim.
-        let calls = Vec::from_iter(calls.iter().map(|call| (!call.reply.is_closed()).then_some(call)));
+        // Check for cancellation after the read, which may already include the release of a cancelled call's claim.
+        let live_calls: Vec<Option<&Call>> =
+            calls.iter().map(|call| if call.reply.is_closed() { None } else { Some(call) }).collect();
         let exists = snapshot.stored.is_some();
-        if !exists && calls.iter().flatten().any(|call| call.operation == Operation::Acquire) {
+        if !exists && live_calls.iter().flatten().any(|call| call.operation == Operation::Acquire) {
             return Ok(Decision::Create);
         }
+
         let mut transaction = self.driver.transaction(key, snapshot)?;
-        let current = snapshot.stored.as_ref().and_then(|stored| stored.record.as_ref().ok());
-        let mut apply = |call: &Call| match call.operation {
-            Operation::Acquire => transaction.acquire(&call.claim).map(Outcome::Acquire),
-            Operation::Extend => Ok(Outcome::Extend(transaction.extend(&call.claim))),
-            Operation::Release => {
-                let release = transaction.release(&call.claim);
-                Ok(Outcome::Release(if call.was_held(current) { Release::Released } else { release }))
+        let current = snapshot.valid_record();
+        let mut outcomes = Vec::with_capacity(live_calls.len());
+        for call in live_calls {
+            match call {
+                Some(call) => outcomes.push(Some(call.apply(&mut transaction, current))),
+                None => outcomes.push(None),
             }
-        };
-        let outcomes = calls.into_iter().map(|call| call.map(&mut apply)).collect();
-        Ok(Decision::Commit(transaction.finish().filter(|_| exists), outcomes))
+        }
+        // Only an acquire creates a record.
+        let change = if exists { transaction.finish() } else { None };
+        Ok(Decision::Commit(change, outcomes))
     }
 }
 

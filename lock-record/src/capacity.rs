@@ -1,8 +1,14 @@
-//! Limits a lock's readers to those whose extensions its record can take, since only one write succeeds at a time.
+//! Limits the number of a lock's readers, since each extension is a write and only one write succeeds at a time.
 use std::collections::HashMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+/// How often a holder extends its lease, or a waiter renews its entry, within one TTL.
+pub(crate) const RENEWALS_PER_TTL: u32 = 3;
+
+/// The load that keeps a record busy all the time.
+const FULL_LOAD: f32 = 10_000.0;
 
 /// The highest total load. A write conflicts only during about half of its attempt, which leaves time for retries.
 const CAPACITY: u64 = 8_000;
@@ -22,13 +28,14 @@ pub(crate) struct Client {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Load {
     client: u32,
-    /// In ten-thousandths of the time.
+    /// The share of the time, where [`FULL_LOAD`] is all of it.
     share: u32,
 }
 
 impl Load {
     pub(crate) fn new(client: Client, ttl: Duration) -> Self {
-        Self { client: client.id, share: (client.attempt_time.div_duration_f32(ttl / 3) * 10_000.0) as u32 }
+        let busy_fraction = client.attempt_time.div_duration_f32(ttl / RENEWALS_PER_TTL);
+        Self { client: client.id, share: (busy_fraction * FULL_LOAD) as u32 }
     }
 
     /// Returns whether a reader with this load may join `others`.
@@ -37,6 +44,8 @@ impl Load {
         for load in others.chain([self]) {
             *by_client.entry(load.client).or_default() += u64::from(load.share);
         }
-        by_client.into_values().map(|share| share.min(CAPACITY / MIN_CLIENTS)).sum::<u64>() <= CAPACITY
+        let max_per_client = CAPACITY / MIN_CLIENTS;
+        let total: u64 = by_client.into_values().map(|share| share.min(max_per_client)).sum();
+        total <= CAPACITY
     }
 }

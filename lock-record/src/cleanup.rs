@@ -23,8 +23,19 @@ const REUSE_PERIOD: Duration = Duration::from_secs(5);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const CONCURRENT_DELETIONS: usize = 8;
 
-/// The records that this client has left empty, and when.
-type Emptied<V> = Mutex<HashMap<Key, (V, Instant)>>;
+/// The records that this client has left empty.
+type Emptied<V> = Mutex<HashMap<Key, EmptyRecord<V>>>;
+
+struct EmptyRecord<V> {
+    version: V,
+    since: Instant,
+}
+
+/// The deletion of a record, on the condition that it still has this version.
+struct Deletion<V> {
+    key: Key,
+    version: V,
+}
 
 pub(crate) struct Cleanup<S: Store> {
     store: Arc<S>,
@@ -45,13 +56,16 @@ impl<S: Store> Cleanup<S> {
         }
         let can_forget_highest = key.kind == Kind::Lock && properties.tokens == TokenSource::Revision;
         if record.is_empty() && (record.highest == 0 || can_forget_highest) {
-            lock(&self.emptied).insert(key.clone(), (version.clone(), Instant::now()));
+            lock(&self.emptied).insert(key.clone(), EmptyRecord { version: version.clone(), since: Instant::now() });
         } else {
             lock(&self.emptied).remove(key);
         }
-        lock(&self.task).get_or_insert_with(|| {
-            AbortOnDropHandle::new(tokio::spawn(run(Arc::clone(&self.store), Arc::clone(&self.emptied))))
-        });
+
+        let mut task = lock(&self.task);
+        if task.is_none() {
+            let cleanup = run(Arc::clone(&self.store), Arc::clone(&self.emptied));
+            *task = Some(AbortOnDropHandle::new(tokio::spawn(cleanup)));
+        }
     }
 
     pub(crate) async fn close(&self) {
@@ -69,7 +83,7 @@ async fn run<S: Store>(store: Arc<S>, emptied: Arc<Emptied<S::Version>>) {
         }
     };
     let sweeps = async {
-        // The random start spreads the load, and gives short-lived clients their share.
+        // The random start spreads the load, and lets even short-lived clients sweep occasionally.
         sleep(RETENTION.mul_f32(fastrand::f32())).await;
         loop {
             sweep(&*store).await;
@@ -82,27 +96,31 @@ async fn run<S: Store>(store: Arc<S>, emptied: Arc<Emptied<S::Version>>) {
 async fn delete_emptied<S: Store>(store: &S, emptied: &Emptied<S::Version>, cutoff: Instant) {
     let due = lock(emptied)
         .iter()
-        .filter(|(_, (_, since))| *since <= cutoff)
-        .map(|(key, (version, _))| (key.clone(), version.clone()))
+        .filter(|(_, empty)| empty.since <= cutoff)
+        .map(|(key, empty)| Deletion { key: key.clone(), version: empty.version.clone() })
         .collect();
     delete(store, due).await;
-    lock(emptied).retain(|_, (_, since)| *since > cutoff);
+    lock(emptied).retain(|_, empty| empty.since > cutoff);
 }
 
 async fn sweep<S: Store>(store: &S) {
     let Ok((now, records)) = store.list(Kind::Lock, "").await else { return };
-    let abandoned = records.into_iter().filter_map(|stored| {
-        let record = stored.record.ok()?;
+    let mut abandoned = Vec::new();
+    for stored in records {
+        let Ok(record) = stored.record else { continue };
         let key = Kind::Lock.key(&record.name);
-        is_abandoned(record, now, store.properties().tokens).then_some((key, stored.version))
-    });
-    delete(store, abandoned.collect()).await;
+        if is_abandoned(record, now, store.properties().tokens) {
+            abandoned.push(Deletion { key, version: stored.version });
+        }
+    }
+    delete(store, abandoned).await;
 }
 
 /// Stops at the first error, to spare a server that is overloaded or denies deletions.
-async fn delete<S: Store>(store: &S, mut records: Vec<(Key, S::Version)>) {
+async fn delete<S: Store>(store: &S, mut deletions: Vec<Deletion<S::Version>>) {
     // The simulation needs an order that does not depend on a hash map.
-    records.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
-    let delete = |(key, version): (Key, S::Version)| async move { store.delete(&key, &version).await };
-    let _ = stream::iter(records.into_iter().map(Ok)).try_for_each_concurrent(CONCURRENT_DELETIONS, delete).await;
+    deletions.sort_by(|one, other| one.key.name.cmp(&other.key.name));
+    let delete_one =
+        |deletion: Deletion<S::Version>| async move { store.delete(&deletion.key, &deletion.version).await };
+    let _ = stream::iter(deletions.into_iter().map(Ok)).try_for_each_concurrent(CONCURRENT_DELETIONS, delete_one).await;
 }

@@ -19,7 +19,7 @@ use crate::record::Record;
 use crate::retries::Retries;
 use crate::rules::Transaction;
 use crate::store::{Snapshot, Store};
-use crate::store_access::Records;
+use crate::store_access::StoreAccess;
 use crate::time::ServerTime;
 
 /// Calls that share a concurrency limit. Separate limits keep waiters and watches from delaying extensions.
@@ -32,10 +32,18 @@ pub(crate) enum Lane {
     Watches,
 }
 
+/// The permits of each [`Lane`].
+struct Lanes {
+    holders: Semaphore,
+    releases: Semaphore,
+    others: Semaphore,
+    watches: Semaphore,
+}
+
 const OTHER_CONCURRENCY: usize = 16;
 const WATCH_CONCURRENCY: usize = 2;
 
-/// An estimate, with TCP, TLS and authentication.
+/// The estimated round trips of a request that first has to connect, with TCP, TLS and authentication.
 const ROUND_TRIPS_WITH_CONNECT: u32 = 5;
 
 #[expect(clippy::large_enum_variant, reason = "nearly every decision is a commit")]
@@ -50,7 +58,7 @@ pub(crate) enum Decision<T> {
 #[derive(Clone, Copy)]
 pub(crate) struct Plan {
     pub(crate) lane: Lane,
-    /// The longest that it may wait for another client. The request timeout limits that too.
+    /// The longest that the attempt may wait for another client. The request timeout limits that too.
     pub(crate) max_pause: Duration,
     /// The owner of a claim whose release is the only change.
     pub(crate) releases: Option<OwnerId>,
@@ -64,13 +72,12 @@ pub(crate) enum Attempted<T> {
 /// Why an attempt has not stored its decision.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Obstacle {
+    /// Another client has requested a pause in the writes.
     Pause,
     /// The record has changed since the attempt's read. A write that a proxy has resent also conflicts with itself.
     Conflict,
     /// The record has changed since this client's last write. If it now has this nonce, the write was resent.
-    ConflictWithoutRead {
-        nonce: String,
-    },
+    ConflictWithoutRead { nonce: String },
 }
 
 pub(crate) struct Retry<T> {
@@ -84,17 +91,17 @@ pub(crate) struct Driver<S: Store> {
     pub(crate) store: Arc<S>,
     pub(crate) timeouts: Mutex<Timeouts>,
     id: u32,
-    records: Arc<Records<S>>,
+    records: Arc<StoreAccess<S>>,
     arbiter: Arbiter<S>,
     latency: Mutex<Latency>,
     last_writes: Mutex<LastWrites<S::Version>>,
-    lanes: [Semaphore; 4],
+    lanes: Lanes,
 }
 
 impl<S: Store> Driver<S> {
     pub(crate) fn new(store: S) -> Self {
         let store = Arc::new(store);
-        let records = Arc::new(Records::new(Arc::clone(&store)));
+        let records = Arc::new(StoreAccess::new(Arc::clone(&store)));
         let properties = store.properties();
         let holders = properties.holder_concurrency.max(1);
         Self {
@@ -105,7 +112,12 @@ impl<S: Store> Driver<S> {
             records,
             latency: Mutex::default(),
             last_writes: Mutex::new(LastWrites::new(properties.margin())),
-            lanes: [holders, holders, OTHER_CONCURRENCY, WATCH_CONCURRENCY].map(Semaphore::new),
+            lanes: Lanes {
+                holders: Semaphore::new(holders),
+                releases: Semaphore::new(holders),
+                others: Semaphore::new(OTHER_CONCURRENCY),
+                watches: Semaphore::new(WATCH_CONCURRENCY),
+            },
         }
     }
 
@@ -163,11 +175,13 @@ impl<S: Store> Driver<S> {
         let holder_permit = if let Lane::Releases = plan.lane { Some(self.enter(Lane::Holders).await?) } else { None };
         let mut attempt = pin!(self.read_and_write(key, plan, decide));
         if let Lane::Holders = plan.lane {
-            // An extension waits for longer than a request's timeout. On a dead connection, it must not block others.
+            // An extension keeps waiting after the request timeout. It then gives up its permit, so that a dead
+            // connection does not block other extensions.
             if let Ok(attempted) = timeout(self.request_timeout(), &mut attempt).await {
                 return attempted;
             }
-            drop((permit, holder_permit));
+            drop(permit);
+            drop(holder_permit);
         }
         attempt.await
     }
@@ -179,26 +193,29 @@ impl<S: Store> Driver<S> {
         decide: impl Fn(&Snapshot<S::Version>) -> Result<Decision<T>>,
     ) -> Result<Attempted<T>> {
         let started_at = Instant::now();
-        let last_write = lock(&self.last_writes).take(key, plan.releases).filter(|_| self.store.can_skip_read());
-        let skips_read = last_write.is_some();
+        let last_write = lock(&self.last_writes).take(key, plan.releases);
+        let skips_read = last_write.is_some() && self.store.can_skip_read();
         let mut snapshot = match last_write {
-            Some(snapshot) => snapshot,
-            None => self.measure(Latency::add_read, self.records.read(key)).await?,
+            Some(snapshot) if skips_read => snapshot,
+            _ => self.measure(Latency::add_read, self.records.read(key)).await?,
         };
         let contender = Contender {
             client: self.client(),
             is_extension: matches!(plan.lane, Lane::Holders),
             max_pause: plan.max_pause.min(self.request_timeout() / 4),
         };
+
         let (change, result) = loop {
             if let Decision::Commit(change, result) = decide(&snapshot)? {
                 break (change, result);
             }
-            if !self.create(key, &mut snapshot).await? {
+            let is_created = self.create(key, &mut snapshot).await?;
+            if !is_created {
                 let delay = self.arbiter.on_conflict(key, None, contender);
                 return Ok(Attempted::Retry(Retry { delay, obstacle: Obstacle::Conflict, unconfirmed: None }));
             }
         };
+
         if let Some(mut record) = change {
             let served = record.traffic.served;
             if let Some(delay) = self.arbiter.before_write(key, &snapshot, &mut record, contender).await {
@@ -239,7 +256,12 @@ impl<S: Store> Driver<S> {
     }
 
     async fn enter(&self, lane: Lane) -> Result<SemaphorePermit<'_>> {
-        let permits = &self.lanes[lane as usize];
+        let permits = match lane {
+            Lane::Holders => &self.lanes.holders,
+            Lane::Releases => &self.lanes.releases,
+            Lane::Others => &self.lanes.others,
+            Lane::Watches => &self.lanes.watches,
+        };
         if let Lane::Holders | Lane::Watches = lane {
             // `op_timeout` does not apply to extensions and watches.
             return Ok(permits.acquire().await.expect("the semaphore is never closed"));
@@ -251,15 +273,25 @@ impl<S: Store> Driver<S> {
     /// Waits until the record satisfies `condition`, or the subscription breaks. It does not detect an expiry.
     pub(crate) async fn watch(&self, key: &Key, what: Watching, condition: impl Fn(Record, ServerTime) -> bool) {
         let Some(mut changes) = self.store.watch(key, what).await else { return pending().await };
-        // To return after an error would turn each failed request into the hint for another.
-        let (now, revision) = match self.read(Lane::Watches, key).await {
-            Ok(snapshot) if snapshot.record(key).is_ok_and(|record| condition(record, snapshot.now)) => return,
-            Ok(snapshot) => (snapshot.now, snapshot.revision()),
-            Err(_) => (ServerTime(0), None),
-        };
+        // A failed read is ignored: returning would make each failed request trigger another one.
+        let mut now = ServerTime(0);
+        let mut read_revision = None;
+        if let Ok(snapshot) = self.read(Lane::Watches, key).await {
+            if snapshot.record(key).is_ok_and(|record| condition(record, snapshot.now)) {
+                return;
+            }
+            now = snapshot.now;
+            read_revision = snapshot.revision();
+        }
+
         while let Some(change) = changes.next().await {
-            let is_stale = change.revision.is_some() && change.revision <= revision;
-            if !is_stale && change.record.map_or(true, |record| condition(record, now)) {
+            let is_stale = change.revision.is_some() && change.revision <= read_revision;
+            if is_stale {
+                continue;
+            }
+            // The caller's next request reports an invalid record.
+            let Ok(record) = change.record else { return };
+            if condition(record, now) {
                 return;
             }
         }

@@ -6,13 +6,18 @@ use tokio::time::Instant;
 use crate::key::Key;
 
 /// A value for each record, which is forgotten after `max_age`.
-pub(crate) struct Recent<T> {
+pub(crate) struct ExpiringMap<T> {
     max_age: Duration,
-    values: HashMap<Key, (T, Instant)>,
+    values: HashMap<Key, Entry<T>>,
     pruned_at: Instant,
 }
 
-impl<T> Recent<T> {
+struct Entry<T> {
+    value: T,
+    inserted_at: Instant,
+}
+
+impl<T> ExpiringMap<T> {
     pub(crate) fn new(max_age: Duration) -> Self {
         Self { max_age, values: HashMap::new(), pruned_at: Instant::now() }
     }
@@ -20,15 +25,15 @@ impl<T> Recent<T> {
     pub(crate) fn insert(&mut self, key: &Key, value: T) {
         let now = Instant::now();
         if now - self.pruned_at >= self.max_age {
-            self.values.retain(|_, (_, inserted_at)| now - *inserted_at < self.max_age);
+            self.values.retain(|_, entry| now - entry.inserted_at < self.max_age);
             self.pruned_at = now;
         }
-        self.values.insert(key.clone(), (value, now));
+        self.values.insert(key.clone(), Entry { value, inserted_at: now });
     }
 
     pub(crate) fn take(&mut self, key: &Key) -> Option<T> {
-        let (value, inserted_at) = self.values.remove(key)?;
-        (inserted_at.elapsed() < self.max_age).then_some(value)
+        let entry = self.values.remove(key)?;
+        if entry.inserted_at.elapsed() < self.max_age { Some(entry.value) } else { None }
     }
 
     pub(crate) fn clear(&mut self) {

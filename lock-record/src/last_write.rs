@@ -1,12 +1,14 @@
-//! Lets a release skip its read. Only the success of its write confirms the state, so no other result comes from here.
+//! Caches a client's last write, so that a release can skip its read. The cached state may be outdated, so it is used
+//! only for a conditional write, whose success confirms it.
 //!
-//! An acquire or an extension must not skip it: a deadline that follows from an old time expires before the lease.
+//! An acquire or an extension must always read: a deadline that is computed from an old time would precede the end of
+//! the client's lease.
 use std::time::Duration;
 
 use lock_core::OwnerId;
 use tokio::time::Instant;
 
-use crate::expiring_map::Recent;
+use crate::expiring_map::ExpiringMap;
 use crate::key::Key;
 use crate::store::{Snapshot, Stored};
 use crate::time::ServerTime;
@@ -21,15 +23,16 @@ struct LastWrite<V> {
     held_until: Instant,
 }
 
-/// The records that this client has just written, with one holder and no waiter. Others have probably changed.
+/// The records that this client has just written, if they have one holder and no waiter. Any other record is likely to
+/// change before the release.
 pub(crate) struct LastWrites<V> {
     margin: Duration,
-    writes: Recent<LastWrite<V>>,
+    writes: ExpiringMap<LastWrite<V>>,
 }
 
 impl<V> LastWrites<V> {
     pub(crate) fn new(margin: Duration) -> Self {
-        Self { margin, writes: Recent::new(MAX_AGE) }
+        Self { margin, writes: ExpiringMap::new(MAX_AGE) }
     }
 
     /// `now` is from the read that was sent at `read_at`.
@@ -47,6 +50,8 @@ impl<V> LastWrites<V> {
     /// Forgets the last write of `key`. Returns it if `owner` still holds the lock in that state.
     pub(crate) fn take(&mut self, key: &Key, owner: Option<OwnerId>) -> Option<Snapshot<V>> {
         let write = self.writes.take(key)?;
-        (write.holder == owner?.to_string() && Instant::now() < write.held_until).then_some(write.snapshot)
+        let owner = owner?;
+        let is_still_held = write.holder == owner.to_string() && Instant::now() < write.held_until;
+        if is_still_held { Some(write.snapshot) } else { None }
     }
 }

@@ -16,15 +16,17 @@ impl Latency {
         self.write = Some(average(self.write, sample));
     }
 
-    /// Returns the time for a read and a write. Before the first write, that counts as two reads.
+    /// Returns the time for a read and a write. Until a write has been measured, it is estimated as two reads.
     pub(crate) fn attempt_time(&self) -> Duration {
         let read = self.read.unwrap_or_default();
         read + self.write.unwrap_or(read * 2)
     }
 }
 
-/// A request that has waited for the end of an outage changes the result only a little.
+/// Returns a moving average in which the new sample has a weight of one quarter.
 fn average(old: Option<Duration>, sample: Duration) -> Duration {
     let Some(old) = old else { return sample };
-    (old * 3 + sample.min(old * 4 + Duration::from_millis(10))) / 4
+    // The cap keeps a request that has waited through an outage from distorting the average.
+    let max_sample = old * 4 + Duration::from_millis(10);
+    (old * 3 + sample.min(max_sample)) / 4
 }

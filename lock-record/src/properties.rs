@@ -14,10 +14,11 @@ pub struct Properties {
     pub clock_skew: Duration,
     /// Where fencing tokens come from.
     pub tokens: TokenSource,
-    /// What an acknowledged write survives. Without it, a store is taken to write to disk, and one with
-    /// [revisions](TokenSource::Revision) to assign them by consensus.
+    /// What an acknowledged write survives. If this is `None`, the store is assumed to write to disk, and to assign any
+    /// [revisions](TokenSource::Revision) by consensus.
     pub durability: Option<Durability>,
-    /// How many readers fit in a record, by default 256. Each needs up to 1 KiB, and so do up to 16 waiters.
+    /// How many readers fit in a record, by default 256. Each reader needs up to 1 KiB, as does each of up to 16
+    /// waiters.
     pub max_holders: usize,
     /// How many extensions and releases a client runs concurrently, by default 16. It runs up to 16 other calls.
     pub holder_concurrency: usize,
@@ -25,7 +26,7 @@ pub struct Properties {
     pub notice: Notice,
     /// Whether the store implements `delete`.
     pub can_delete: bool,
-    /// Whether all waiters queue, and can be listed. That costs each a write per third of its TTL. By default, a waiter
+    /// Whether all waiters queue, and can be listed. Each waiter then writes three times per TTL. By default, a waiter
     /// queues only after another claim was granted the lock.
     pub has_cheap_writes: bool,
 }
@@ -52,14 +53,25 @@ impl Properties {
         self.clock_step + self.clock_skew
     }
 
-    /// Returns the guarantee for fencing tokens, and what survives a restart.
-    pub(crate) fn guarantees(&self) -> (Fencing, Restart) {
+    /// Returns the guarantee for fencing tokens.
+    pub(crate) fn fencing(&self) -> Fencing {
         match (self.tokens, self.durability) {
-            (TokenSource::Clock, Some(Durability::Memory)) => (Fencing::ClockAssisted, Restart::Tokens),
-            (TokenSource::Clock, _) => (Fencing::DurableClockAssisted, Restart::Everything),
-            (TokenSource::Revision, Some(Durability::Memory)) => (Fencing::BestEffort, Restart::Nothing),
-            (TokenSource::Revision, Some(Durability::Disk)) => (Fencing::Durable, Restart::Everything),
-            (TokenSource::Revision, Some(Durability::Consensus) | None) => (Fencing::Consensus, Restart::Everything),
+            (TokenSource::Clock, Some(Durability::Memory)) => Fencing::ClockAssisted,
+            (TokenSource::Clock, _) => Fencing::DurableClockAssisted,
+            (TokenSource::Revision, Some(Durability::Memory)) => Fencing::BestEffort,
+            (TokenSource::Revision, Some(Durability::Disk)) => Fencing::Durable,
+            (TokenSource::Revision, Some(Durability::Consensus) | None) => Fencing::Consensus,
+        }
+    }
+
+    /// Returns what survives a restart of the server.
+    pub(crate) fn restart(&self) -> Restart {
+        if self.durability != Some(Durability::Memory) {
+            return Restart::Everything;
+        }
+        match self.tokens {
+            TokenSource::Clock => Restart::Tokens,
+            TokenSource::Revision => Restart::Nothing,
         }
     }
 }

@@ -16,7 +16,7 @@ const MAX_WAITERS: usize = 16;
 /// How long a free lock is reserved for the queue. A waiter polls at least every 2 s.
 pub(crate) const TURN: Duration = Duration::from_secs(3);
 
-/// The longest TTL of an entry. That of a crashed writer keeps new readers out for so long.
+/// The longest TTL of an entry, and so the longest time for which a crashed writer's entry blocks new readers.
 pub(crate) const MAX_TTL: Duration = Duration::from_secs(30);
 
 /// Returns how many waiters may queue if each writes once per `interval`. Their writes have to leave most of the time
@@ -64,7 +64,7 @@ impl Queue {
         self.find(owner).unwrap_or_else(|| self.waiters.iter().take_while(|waiter| waiter.ticket <= ticket).count())
     }
 
-    /// Returns whether the waiter fits. It can displace the last one.
+    /// Inserts a waiter, and returns whether it fits. In a full queue, it displaces the last waiter.
     pub(crate) fn insert(&mut self, position: usize, waiter: Waiter) -> bool {
         self.waiters.insert(position, waiter);
         self.waiters.truncate(MAX_WAITERS);
@@ -73,7 +73,9 @@ impl Queue {
 
     /// Returns whether `owner` had an entry.
     pub(crate) fn remove(&mut self, owner: &str) -> bool {
-        self.find(owner).map(|position| self.waiters.remove(position)).is_some()
+        let Some(position) = self.find(owner) else { return false };
+        self.waiters.remove(position);
+        true
     }
 
     pub(crate) fn remove_expired(&mut self, now: ServerTime) {

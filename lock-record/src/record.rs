@@ -41,7 +41,8 @@ pub struct Record {
     /// The pause that a client has requested for another lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) request: Option<Pause>,
-    /// The store derives this from its own fields, and keeps those in a write unless this is `None`.
+    /// A holder of another library. The store derives it from the service's native fields, and a write preserves those
+    /// fields unless this is `None`.
     #[doc(hidden)]
     #[serde(skip)]
     pub foreign: Option<ForeignHolder>,
@@ -76,8 +77,15 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// Derives the TTL from `due`, which is half a TTL and the margin before the deadline.
     pub(crate) fn ttl(&self, margin: Duration) -> Option<Duration> {
-        Some(self.deadline.since(self.due? + margin) * 2)
+        let due = self.due?;
+        let half_ttl = self.deadline.since(due + margin);
+        Some(half_ttl * 2)
+    }
+
+    fn is_overdue(&self, now: ServerTime) -> bool {
+        self.deadline > now && self.due.is_none_or(|due| due <= now)
     }
 }
 
@@ -145,12 +153,15 @@ impl Record {
             format: u64,
         }
 
-        match serde_json::from_str::<Self>(text) {
-            Ok(record) if record.format == FORMAT && record.highest <= FencingToken::MAX.as_u64() => Ok(record),
-            _ => match serde_json::from_str(text) {
-                Ok(Header { format }) if format > FORMAT => Err(InvalidRecord::UnknownFormat(format)),
-                _ => Err(InvalidRecord::Damaged),
-            },
+        if let Ok(record) = serde_json::from_str::<Self>(text)
+            && record.format == FORMAT
+            && record.highest <= FencingToken::MAX.as_u64()
+        {
+            return Ok(record);
+        }
+        match serde_json::from_str(text) {
+            Ok(Header { format }) if format > FORMAT => Err(InvalidRecord::UnknownFormat(format)),
+            _ => Err(InvalidRecord::Damaged),
         }
     }
 
@@ -162,9 +173,18 @@ impl Record {
     /// Returns the time after which this state may be deleted, for a store that expires records by itself. It is at
     /// least 15 minutes after the last use, and `None` for a watermark that is set.
     pub fn retain_until(&self, kind: Kind) -> Option<ServerTime> {
-        let deadlines = self.holders.iter().map(|entry| entry.deadline).chain(self.waiters().map(|(_, until)| until));
-        let last_use = deadlines.fold(self.written.max(ServerTime(self.highest)), ServerTime::max);
-        (kind == Kind::Lock || self.highest == 0).then(|| last_use + RETENTION)
+        if kind == Kind::Watermark && self.highest != 0 {
+            return None;
+        }
+        // A token from the clock is a time too, and the record has to outlast it.
+        let mut last_use = self.written.max(ServerTime(self.highest));
+        for holder in &self.holders {
+            last_use = last_use.max(holder.deadline);
+        }
+        for (_, deadline) in self.waiters() {
+            last_use = last_use.max(deadline);
+        }
+        Some(last_use + RETENTION)
     }
 
     /// Returns the owner and the deadline of each entry for a waiter.
@@ -195,9 +215,9 @@ impl Record {
         self.foreign.is_none() && self.holders.first().is_some_and(|entry| entry.shared)
     }
 
-    /// Counts the holders that have not extended in time, or do not state that time.
+    /// Counts the live holders whose extension is overdue, or whose entry does not say when it is due.
     pub(crate) fn overdue_holders(&self, now: ServerTime) -> usize {
-        self.holders.iter().filter(|entry| entry.due <= Some(now) && entry.deadline > now).count()
+        self.holders.iter().filter(|entry| entry.is_overdue(now)).count()
     }
 
     pub(crate) fn is_held_by(&self, owner: &str) -> bool {
@@ -233,5 +253,8 @@ impl Record {
 
 fn describe(name: &LockName, owner: String, is_shared: bool, about: &str) -> Holder {
     let holder = Holder::new(name.clone(), owner).with_mode(if is_shared { Mode::Shared } else { Mode::Exclusive });
-    about.parse().iter().fold(holder, Holder::with_about)
+    match about.parse() {
+        Ok(about) => holder.with_about(&about),
+        Err(_) => holder,
+    }
 }

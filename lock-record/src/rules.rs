@@ -8,14 +8,17 @@ use lock_core::{
     Attempt, Claim, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Mode, Release, Result, Watching,
 };
 
-use crate::capacity::{Client, Load};
+use crate::capacity::{Client, Load, RENEWALS_PER_TTL};
 use crate::properties::{Properties, TokenSource};
 use crate::queue::{self, TURN, Waiter, WaiterState, affordable_length};
 use crate::record::{Entry, RETENTION, Record, WaitingWriter};
 use crate::time::ServerTime;
 
-/// How soon a waiter sends the request that enters the queue. Its first one only reads, so it gets a fast response.
+/// How soon a waiter sends the request that enters the queue. Its first request only reads, so it gets a fast response.
 const QUEUE_DELAY: Duration = Duration::from_millis(20);
+
+/// This many waiters may always queue, so that the queue is not empty after a grant.
+const MIN_QUEUE_LENGTH: usize = 2;
 
 /// Changes to one state of a lock's record. Their results hold only once [`finish`](Self::finish)'s record is written.
 pub(crate) struct Transaction {
@@ -23,7 +26,7 @@ pub(crate) struct Transaction {
     client: Client,
     now: ServerTime,
     revision: Option<u64>,
-    /// Without its expired entries.
+    /// The stored record without its expired entries, and with the changes so far.
     record: Record,
     has_expired_entries: bool,
     needs_write: bool,
@@ -39,6 +42,7 @@ impl Transaction {
     ) -> Self {
         let record = stored.clone().at(now);
         let has_expired_entries = record != *stored;
+        // Restore the store's own fields if another library has overwritten them while the lock is held.
         let needs_write = record.is_overwritten && record.foreign.is_none() && record.is_held();
         Self { properties, client, now, revision, record, has_expired_entries, needs_write }
     }
@@ -46,12 +50,14 @@ impl Transaction {
     /// Returns the record to write, if any.
     pub(crate) fn finish(mut self) -> Option<Record> {
         let turn = TURN + self.properties.margin();
-        self.record.queue.turn_ends = match self.held_until() {
-            _ if self.record.queue.is_empty() => ServerTime::default(),
-            Some(deadline) => deadline + turn,
-            None => self.record.queue.turn_ends.min(self.now + turn),
+        self.record.queue.turn_ends = if self.record.queue.is_empty() {
+            ServerTime::default()
+        } else if let Some(deadline) = self.held_until() {
+            deadline + turn
+        } else {
+            self.record.queue.turn_ends.min(self.now + turn)
         };
-        self.needs_write.then_some(self.record)
+        if self.needs_write { Some(self.record) } else { None }
     }
 
     pub(crate) fn acquire(&mut self, claim: &Claim) -> Result<Attempt> {
@@ -65,6 +71,7 @@ impl Transaction {
             let message = format!("too many shared holders: the limit is {}", self.properties.max_holders);
             return Err(Error::new(ErrorKind::Denied, message));
         }
+
         let token = self.next_token(claim.above)?;
         self.record.highest = token.as_u64();
         if claim.mode != Mode::Shared {
@@ -78,23 +85,28 @@ impl Transaction {
     }
 
     pub(crate) fn extend(&mut self, claim: &Claim) -> Extension {
-        let grant = self.renew(claim);
+        if let Some(grant) = self.renew(claim) {
+            return Extension::extended(grant.ttl);
+        }
         // A delayed extension must not restore a grant that was reported as lost.
-        self.needs_write |= grant.is_none() && self.has_expired_entries;
-        grant.map_or(Extension::Lost, |grant| Extension::extended(grant.ttl))
+        self.needs_write |= self.has_expired_entries;
+        Extension::Lost
     }
 
     pub(crate) fn release(&mut self, claim: &Claim) -> Release {
         let owner = claim.owner.to_string();
         let was_waiting = self.record.waiter.take_if(|waiter| waiter.owner == owner).is_some();
-        self.needs_write |= self.record.queue.remove(&owner);
+        let was_queued = self.record.queue.remove(&owner);
+        self.needs_write |= was_queued;
         // A new version makes the claim's delayed writes fail.
         self.needs_write |= was_waiting || claim.unsure;
         self.end_grants(|entry| entry.owner == owner)
     }
 
     pub(crate) fn force_release(&mut self, only: Option<FencingToken>) -> Release {
-        if self.record.foreign.take_if(|_| only.is_none()).is_some() {
+        // A holder of another library has no token, so only a release of all holders ends its grant.
+        if only.is_none() && self.record.foreign.is_some() {
+            self.record.foreign = None;
             self.record.holders.clear();
             self.needs_write = true;
             return Release::Released;
@@ -110,20 +122,24 @@ impl Transaction {
         if was_held { Release::Released } else { Release::NotHeld }
     }
 
+    /// Extends the claim's grant if it has one. It never shortens a grant.
     fn renew(&mut self, claim: &Claim) -> Option<Grant> {
         let owner = claim.owner.to_string();
+        // The grant is lost if a client of another library has taken over the lock.
         if self.record.foreign.is_some() && self.record.is_held_by(&owner) {
             self.end_grants(|entry| entry.owner == owner);
         }
+
         let index = self.record.holders.iter().position(|entry| entry.owner == owner)?;
         let renewed = self.entry(claim, self.record.holders[index].token);
-        let deadline = renewed.deadline;
+        let requested_deadline = renewed.deadline;
         let entry = &mut self.record.holders[index];
-        if deadline > entry.deadline {
+        if requested_deadline > entry.deadline {
             *entry = Entry { shared: entry.shared, about: std::mem::take(&mut entry.about), ..renewed };
             self.needs_write = true;
         }
-        Some(Grant::new(entry.token, claim.ttl + entry.deadline.since(deadline)))
+        let surplus = entry.deadline.since(requested_deadline);
+        Some(Grant::new(entry.token, claim.ttl + surplus))
     }
 
     fn entry(&self, claim: &Claim, token: FencingToken) -> Entry {
@@ -140,19 +156,13 @@ impl Transaction {
     }
 
     fn refuse(&mut self, claim: &Claim) -> Contention {
-        let record = &self.record;
-        let blocked_until = match (&record.foreign, &record.waiter) {
-            (Some(foreign), _) if foreign.observe_at.is_some_and(|due| due <= self.now) => {
-                self.needs_write = true;
-                None
-            }
-            (Some(foreign), _) => foreign.observe_at.or(foreign.deadline),
-            (None, Some(waiter)) if claim.mode == Mode::Shared => Some(waiter.deadline),
-            _ => self.held_until().or(Some(record.queue.turn_ends)),
-        };
         let mut contention = Contention::new();
-        contention.retry_after = blocked_until.map(|deadline| deadline.since(self.now));
-        contention.token = FencingToken::new(record.highest).ok();
+        if self.must_observe_foreign_holder() {
+            self.needs_write = true;
+        } else {
+            contention.retry_after = self.blocked_until(claim).map(|deadline| deadline.since(self.now));
+        }
+        contention.token = FencingToken::new(self.record.highest).ok();
         if claim.may_queue {
             let state = self.wait(claim);
             if claim.place.is_none() && !state.is_stored && self.properties.has_cheap_writes {
@@ -163,17 +173,38 @@ impl Transaction {
         contention
     }
 
+    /// See [`ForeignHolder::observe_at`](crate::ForeignHolder::observe_at).
+    fn must_observe_foreign_holder(&self) -> bool {
+        let Some(foreign) = &self.record.foreign else { return false };
+        foreign.observe_at.is_some_and(|due| due <= self.now)
+    }
+
+    /// Returns when a refused claim should retry, if that is known.
+    fn blocked_until(&self, claim: &Claim) -> Option<ServerTime> {
+        if let Some(foreign) = &self.record.foreign {
+            return foreign.observe_at.or(foreign.deadline);
+        }
+        if claim.mode == Mode::Shared
+            && let Some(writer) = &self.record.waiter
+        {
+            return Some(writer.deadline);
+        }
+        Some(self.held_until().unwrap_or(self.record.queue.turn_ends))
+    }
+
     /// Creates or renews the entries of a refused claim.
     fn wait(&mut self, claim: &Claim) -> WaiterState {
         let owner = claim.owner.to_string();
-        let is_due = |waiter: &WaitingWriter| waiter.owner == owner && self.needs_renewal(waiter.deadline, claim.ttl);
-        let blocks_readers = claim.mode == Mode::Exclusive
-            && self.record.has_readers()
-            && self.record.waiter.as_ref().is_none_or(is_due);
+        let may_set_waiter = match &self.record.waiter {
+            None => true,
+            Some(writer) => writer.owner == owner && self.needs_renewal(writer.deadline, claim.ttl),
+        };
+        let blocks_readers = claim.mode == Mode::Exclusive && self.record.has_readers() && may_set_waiter;
         if blocks_readers {
             self.record.waiter = Some(WaitingWriter { owner: owner.clone(), deadline: self.deadline(claim.ttl) });
             self.needs_write = true;
         }
+
         let ticket = ticket(&self.record, claim);
         let waiter = Waiter {
             owner: owner.clone(),
@@ -195,40 +226,45 @@ impl Transaction {
         if foreign.is_some() || self.record.overdue_holders(self.now) > 0 {
             return false;
         }
+
         let ttl = claim.ttl.min(queue::MAX_TTL);
         let slowest_holder = holders.iter().filter_map(|entry| entry.latency).max().unwrap_or(0);
         let attempt_time = self.client.attempt_time.max(Duration::from_millis(slowest_holder.into()));
-        let shortest_ttl = holders.iter().filter_map(|entry| entry.ttl(self.properties.margin())).fold(ttl, Ord::min);
-        // With two entries, the queue is not empty after a grant.
-        if queue.position(&waiter.owner, waiter.ticket) >= affordable_length(shortest_ttl / 3, attempt_time).max(2) {
+        let shortest_holder_ttl = holders.iter().filter_map(|entry| entry.ttl(self.properties.margin())).min();
+        let shortest_ttl = ttl.min(shortest_holder_ttl.unwrap_or(Duration::MAX));
+        let max_length = affordable_length(shortest_ttl / RENEWALS_PER_TTL, attempt_time).max(MIN_QUEUE_LENGTH);
+        if queue.position(&waiter.owner, waiter.ticket) >= max_length {
             return false;
         }
         if let Some(position) = queue.find(&waiter.owner) {
             return self.needs_renewal(queue.waiters[position].deadline, ttl);
         }
-        let has_waited =
-            if self.properties.has_cheap_writes { claim.place.is_some() } else { *highest > waiter.ticket };
-        // It writes again if it gives up.
+
+        let was_refused_before = claim.place.is_some();
+        let was_overtaken = *highest > waiter.ticket;
+        let has_waited = if self.properties.has_cheap_writes { was_refused_before } else { was_overtaken };
+        // The rest of the wait needs time for two writes: one to enter the queue, and one to leave it.
         has_waited && queue.waiters.len() < affordable_length(claim.remaining_wait / 2, attempt_time)
     }
 
     fn needs_renewal(&self, deadline: ServerTime, ttl: Duration) -> bool {
-        self.deadline(ttl).since(deadline) >= ttl / 3
+        self.deadline(ttl).since(deadline) >= ttl / RENEWALS_PER_TTL
     }
 
     fn enqueue(&mut self, waiter: Waiter) {
         let queue = &mut self.record.queue;
         let mut position = queue.position(&waiter.owner, waiter.ticket);
-        let is_new = !queue.remove(&waiter.owner);
-        if is_new
+        let was_queued = queue.remove(&waiter.owner);
+        if !was_queued
             && waiter.shared
             && let Some(writer) = &self.record.waiter
         {
             // The record's `waiter` does not keep out a reader that is queued ahead of it.
-            let Some(writer) = queue.find(&writer.owner) else { return };
-            position = position.max(writer + 1);
+            let Some(writer_position) = queue.find(&writer.owner) else { return };
+            position = position.max(writer_position + 1);
         }
-        self.needs_write |= queue.insert(position, waiter);
+        let is_inserted = queue.insert(position, waiter);
+        self.needs_write |= is_inserted;
     }
 
     fn held_until(&self) -> Option<ServerTime> {
@@ -242,36 +278,51 @@ impl Transaction {
     fn next_token(&self, above: Option<FencingToken>) -> Result<FencingToken> {
         let highest = above.max(FencingToken::new(self.record.highest).ok());
         if self.properties.tokens == TokenSource::Clock {
-            return FencingToken::new(self.now.0.max(highest.map_or(0, FencingToken::as_u64) + 1));
+            let lowest_unused = highest.map_or(0, FencingToken::as_u64) + 1;
+            return FencingToken::new(self.now.as_micros().max(lowest_unused));
         }
+
         let message = "the server's versions cannot be used as fencing tokens: expected integers below 2^53";
         let token = self.revision.and_then(|revision| FencingToken::new(revision).ok());
         let token = token.ok_or_else(|| Error::new(ErrorKind::Unsupported, message))?;
         // The readers of one write have the same token.
         let joins_reader = self.record.holders.last().is_some_and(|entry| entry.token == token);
-        token.check_rise(if joins_reader { above } else { highest }).map_err(Error::without_effect)?;
+        let must_exceed = if joins_reader { above } else { highest };
+        token.check_rise(must_exceed).map_err(Error::without_effect)?;
         Ok(token)
     }
 }
 
 fn ticket(record: &Record, claim: &Claim) -> u64 {
-    WaiterState::of(claim).map_or(record.highest, |state| state.ticket.min(record.highest))
+    match WaiterState::of(claim) {
+        Some(state) => state.ticket.min(record.highest),
+        None => record.highest,
+    }
 }
 
 /// Returns `None` for a writer.
 fn load(claim: &Claim, client: Client) -> Option<Load> {
-    (claim.mode == Mode::Shared).then(|| Load::new(client, claim.ttl))
+    if claim.mode == Mode::Shared { Some(Load::new(client, claim.ttl)) } else { None }
 }
 
 fn is_available(record: &Record, claim: &Claim, client: Client) -> bool {
     let owner = claim.owner.to_string();
-    let ahead = &record.queue.waiters[..record.queue.position(&owner, ticket(record, claim))];
-    let Some(load) = load(claim, client) else { return !record.is_held() && ahead.is_empty() };
-    let others = record.holders.iter().map(|entry| entry.load).chain(ahead.iter().map(|waiter| waiter.load));
-    (record.has_readers() || !record.is_held())
-        && ahead.iter().all(|waiter| waiter.shared)
-        && (record.waiter.is_none() || record.queue.find(&owner).is_some())
-        && load.fits(others.flatten())
+    let position = record.queue.position(&owner, ticket(record, claim));
+    let ahead = &record.queue.waiters[..position];
+    if claim.mode != Mode::Shared {
+        return !record.is_held() && ahead.is_empty();
+    }
+
+    let is_held_exclusively = record.is_held() && !record.has_readers();
+    let has_writer_ahead = ahead.iter().any(|waiter| !waiter.shared);
+    let yields_to_waiting_writer = record.waiter.is_some() && record.queue.find(&owner).is_none();
+    if is_held_exclusively || has_writer_ahead || yields_to_waiting_writer {
+        return false;
+    }
+
+    let holder_loads = record.holders.iter().filter_map(|entry| entry.load);
+    let waiter_loads = ahead.iter().filter_map(|waiter| waiter.load);
+    Load::new(client, claim.ttl).fits(holder_loads.chain(waiter_loads))
 }
 
 /// Returns whether another request for `claim` could get a different result.
@@ -286,8 +337,9 @@ pub(crate) fn ends_watch(record: &Record, claim: &Claim, client: Client, what: W
 
 /// Returns whether the record of a lock has been unused for [`RETENTION`].
 pub(crate) fn is_abandoned(record: Record, now: ServerTime, tokens: TokenSource) -> bool {
-    let cutoff = ServerTime(0) + now.since(ServerTime(0) + RETENTION);
-    let preserves_token = tokens == TokenSource::Clock && record.highest >= cutoff.0;
+    let cutoff = now.saturating_sub(RETENTION);
+    // Without the record, the next token comes from the clock alone, which must be well past the last token.
+    let preserves_token = tokens == TokenSource::Clock && record.highest >= cutoff.as_micros();
     record.written <= cutoff && !preserves_token && record.at(cutoff).is_empty()
 }
 

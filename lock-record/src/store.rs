@@ -39,8 +39,8 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// Returns the current record, and a reading of the server's clock from during this call.
     async fn read(&self, key: &Key) -> Result<Snapshot<Self::Version>>;
 
-    /// Stores `record` if the current version is `previous`, or without one, if there is no record. Returns the new
-    /// state, or `None` after a conflict.
+    /// Stores `record` if the current version is `previous`. If `previous` is `None`, the record must not exist.
+    /// Returns the new state, or `None` after a conflict.
     async fn write(
         &self,
         key: &Key,
@@ -48,8 +48,8 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         record: &Record,
     ) -> Result<Option<Stored<Self::Version>>>;
 
-    /// Returns the server's time at the start of the listing, and the records of one kind in any order. It may omit
-    /// names that do not start with `prefix`, and unless it can delete, locks without holders.
+    /// Returns the server's time at the start of the listing, and the records of one kind in any order. The store may
+    /// omit names that do not start with `prefix`. A store that cannot delete may also omit locks without holders.
     async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<Self::Version>>)>;
 
     /// Deletes the record atomically if it still has this version. Another version, or no record, is not an error.
@@ -60,11 +60,11 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         Ok(())
     }
 
-    /// Subscribes to the states of a record, for a waiter (`Turn`) or for a holder or an observer (`Grant`). After
-    /// `None`, the client only polls.
+    /// Subscribes to the states of a record, for a waiter (`Turn`) or for a holder or an observer (`Grant`). If this
+    /// returns `None`, the client only polls.
     ///
     /// The stream may skip all but the latest state. With `Push` in [`Properties::notice`], it must end if it could
-    /// miss that, and report a deleted record as a [new](Record::new) one.
+    /// miss the latest state, and must report a deleted record as a [new](Record::new) one.
     async fn watch(&self, _key: &Key, _what: Watching) -> Option<BoxStream<'static, Stored<Self::Version>>> {
         None
     }
@@ -141,7 +141,7 @@ impl<V> Stored<V> {
     }
 
     /// Sets the server's time during the [write](Store::write) that has created the record. The first grant then counts
-    /// from that time, if it is later than that of the read that found no record.
+    /// from this time, unless the preceding read returned a later one.
     #[must_use]
     pub fn with_time(self, time: ServerTime) -> Self {
         Self { time: Some(time), ..self }
@@ -172,7 +172,9 @@ impl<V> Snapshot<V> {
     /// Returns the record with its expired entries, or a new one if there is none.
     pub(crate) fn record(&self, key: &Key) -> Result<Record> {
         let Some(stored) = &self.stored else { return Ok(Record::new(key.name.clone())) };
-        if let Some(other) = stored.record.as_ref().ok().filter(|record| record.name != key.name) {
+        if let Ok(other) = &stored.record
+            && other.name != key.name
+        {
             let message =
                 format!("the store returned {:?} for {:?}; it must compare names exactly", other.name, key.name);
             return Err(Error::new(ErrorKind::Denied, message));
@@ -186,6 +188,11 @@ impl<V> Snapshot<V> {
             let message = format!("the record of the {} {:?} {invalid}{remedy}", key.kind.as_str(), key.name);
             Error::new(ErrorKind::Denied, message)
         })
+    }
+
+    /// Returns the stored record, unless it is missing or invalid.
+    pub(crate) fn valid_record(&self) -> Option<&Record> {
+        self.stored.as_ref()?.record.as_ref().ok()
     }
 
     pub(crate) fn is_damaged(&self) -> bool {

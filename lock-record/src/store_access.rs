@@ -7,13 +7,13 @@ use crate::key::Key;
 use crate::record::Record;
 use crate::store::{Snapshot, Store, Stored};
 
-/// A store, with the steps that belong to each read and write.
-pub(crate) struct Records<S: Store> {
+/// Wraps a store with the steps that every read and write needs: a new nonce, progress reports and cleanup.
+pub(crate) struct StoreAccess<S: Store> {
     pub(crate) store: Arc<S>,
     pub(crate) cleanup: Cleanup<S>,
 }
 
-impl<S: Store> Records<S> {
+impl<S: Store> StoreAccess<S> {
     pub(crate) fn new(store: Arc<S>) -> Self {
         Self { cleanup: Cleanup::new(Arc::clone(&store)), store }
     }
@@ -36,6 +36,9 @@ impl<S: Store> Records<S> {
         let previous = snapshot.stored.as_ref().map(|stored| &stored.version);
         let written = self.store.write(key, previous, record).await?;
         report_progress();
-        Ok(written.inspect(|stored| self.cleanup.after_write(key, record, &stored.version)))
+        if let Some(stored) = &written {
+            self.cleanup.after_write(key, record, &stored.version);
+        }
+        Ok(written)
     }
 }

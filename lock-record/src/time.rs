@@ -35,17 +35,25 @@ impl ServerTime {
         self.0
     }
 
+    pub(crate) fn saturating_sub(self, duration: Duration) -> Self {
+        Self(self.0.saturating_sub(micros_rounded_up(duration)))
+    }
+
     /// Returns the time from `earlier` to this one, or zero if `earlier` is later.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }
 }
 
+fn micros_rounded_up(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos().div_ceil(1000)).unwrap_or(u64::MAX)
+}
+
 impl Add<Duration> for ServerTime {
     type Output = Self;
 
     fn add(self, duration: Duration) -> Self {
-        Self(self.0.saturating_add(u64::try_from(duration.as_nanos().div_ceil(1000)).unwrap_or(u64::MAX)))
+        Self(self.0.saturating_add(micros_rounded_up(duration)))
     }
 }
 

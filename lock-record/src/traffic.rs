@@ -20,7 +20,7 @@ impl Pause {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Traffic {
-    /// The writes since a client has last checked for a request, or the record was idle.
+    /// The number of writes since the last check for a requested pause, or since the record was last idle.
     pub(crate) writes: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) pause: Option<Pause>,

@@ -11,8 +11,11 @@ pub(crate) async fn raise<S: Store>(driver: &Driver<S>, name: &LockName, to: u64
     let key = Kind::Watermark.key(name);
     let decide = |snapshot: &Snapshot<S::Version>| {
         let mut record = snapshot.record(&key)?;
-        let stored = std::mem::replace(&mut record.highest, to);
-        Ok(Decision::Commit((to > stored).then_some(record), stored.max(to)))
+        if to <= record.highest {
+            return Ok(Decision::Commit(None, record.highest));
+        }
+        record.highest = to;
+        Ok(Decision::Commit(Some(record), to))
     };
     driver.update(&key, decide).await
 }
@@ -22,7 +25,8 @@ pub(crate) async fn clear<S: Store>(driver: &Driver<S>, name: &LockName) -> Resu
     let key = Kind::Watermark.key(name);
     let decide = |snapshot: &Snapshot<S::Version>| {
         let is_set = snapshot.is_damaged() || snapshot.record(&key)?.highest > 0;
-        Ok(Decision::Commit(is_set.then(|| Record::new(name.clone())), ()))
+        let change = if is_set { Some(Record::new(name.clone())) } else { None };
+        Ok(Decision::Commit(change, ()))
     };
     driver.update(&key, decide).await
 }
@@ -30,7 +34,14 @@ pub(crate) async fn clear<S: Store>(driver: &Driver<S>, name: &LockName) -> Resu
 /// Fails if a record is invalid, since a migration must not skip it.
 pub(crate) async fn list<S: Store>(store: &S, after: Option<&LockName>) -> Result<Page<LockName>> {
     let (_, records) = store.list(Kind::Watermark, "").await?;
-    let records = Result::<Vec<_>, _>::from_iter(records.into_iter().map(|stored| stored.record))
-        .map_err(|invalid| Error::new(ErrorKind::Denied, format!("the record of a watermark {invalid}")))?;
-    Ok(names_after(records.into_iter().filter(|record| record.highest > 0).map(|record| record.name), after))
+    let mut names = Vec::new();
+    for stored in records {
+        let record = stored
+            .record
+            .map_err(|invalid| Error::new(ErrorKind::Denied, format!("the record of a watermark {invalid}")))?;
+        if record.highest > 0 {
+            names.push(record.name);
+        }
+    }
+    Ok(names_after(names, after))
 }

@@ -18,14 +18,22 @@ fn claim(mode: Mode) -> Claim {
     claim
 }
 
+/// Whether a decision has needed a write.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Effect {
+    Write,
+    NoWrite,
+}
+use Effect::{NoWrite, Write};
+
 /// Returns the result, and whether it has needed a write.
-fn run<T>(record: &mut Record, now: u32, decide: impl FnOnce(&mut Transaction) -> T) -> (T, bool) {
+fn run<T>(record: &mut Record, now: u32, decide: impl FnOnce(&mut Transaction) -> T) -> (T, Effect) {
     let properties = Properties { clock_skew: SECOND, ..Properties::new("nothing", SECOND) };
     let mut transaction = Transaction::new(properties, Client::default(), at(now), None, record);
     let result = decide(&mut transaction);
-    let Some(written) = transaction.finish() else { return (result, false) };
+    let Some(written) = transaction.finish() else { return (result, NoWrite) };
     *record = written;
-    (result, true)
+    (result, Write)
 }
 
 /// Returns a record that is held from 100 to 132, and its holder.
@@ -36,10 +44,15 @@ fn held(mode: Mode) -> (Record, Claim) {
     (record, holder)
 }
 
+fn held_record(mode: Mode) -> Record {
+    let (record, _) = held(mode);
+    record
+}
+
 /// Returns the time until the retry, and whether the refusal has needed a write.
-fn refuse(record: &mut Record, now: u32, claim: &Claim) -> (Option<u64>, bool) {
+fn refuse(record: &mut Record, now: u32, claim: &Claim) -> (Option<u64>, Effect) {
     match run(record, now, |rules| rules.acquire(claim).unwrap()) {
-        (Attempt::Contended(contention), has_written) => (contention.retry_after.map(|it| it.as_secs()), has_written),
+        (Attempt::Contended(contention), effect) => (contention.retry_after.map(|delay| delay.as_secs()), effect),
         (granted, _) => panic!("{granted:?}"),
     }
 }
@@ -50,9 +63,9 @@ fn foreign(observe_at: Option<u32>) -> Option<ForeignHolder> {
 
 #[test]
 fn an_extension_writes_only_a_later_deadline() {
-    for (now, ttl, has_written, deadline) in [(99, 31, false, 132), (100, 30, false, 132), (101, 30, true, 133)] {
+    for (now, ttl, effect, deadline) in [(99, 31, NoWrite, 132), (100, 30, NoWrite, 132), (101, 30, Write, 133)] {
         let (mut record, holder) = held(Mode::Exclusive);
-        let expected = (Extension::extended(SECOND * ttl), has_written);
+        let expected = (Extension::extended(SECOND * ttl), effect);
         assert_eq!(run(&mut record, now, |rules| rules.extend(&holder)), expected, "{now}");
         assert_eq!(record.holders[0].deadline, at(deadline));
     }
@@ -60,11 +73,11 @@ fn an_extension_writes_only_a_later_deadline() {
 
 #[test]
 fn a_call_without_a_grant_writes_only_to_remove_an_expired_one() {
-    let (record, _) = held(Mode::Exclusive);
+    let record = held_record(Mode::Exclusive);
     let other = claim(Mode::Exclusive);
-    for (now, has_written) in [(131, false), (132, true)] {
-        assert_eq!(run(&mut record.clone(), now, |rules| rules.extend(&other)), (Extension::Lost, has_written));
-        assert_eq!(run(&mut record.clone(), now, |rules| rules.release(&other)), (Release::NotHeld, has_written));
+    for (now, effect) in [(131, NoWrite), (132, Write)] {
+        assert_eq!(run(&mut record.clone(), now, |rules| rules.extend(&other)), (Extension::Lost, effect));
+        assert_eq!(run(&mut record.clone(), now, |rules| rules.release(&other)), (Release::NotHeld, effect));
     }
 }
 
@@ -72,30 +85,31 @@ fn a_call_without_a_grant_writes_only_to_remove_an_expired_one() {
 fn only_a_writer_that_may_queue_waits_for_readers() {
     let mut single = claim(Mode::Exclusive);
     single.may_queue = false;
-    assert_eq!(refuse(&mut held(Mode::Shared).0, 110, &single), (Some(22), false));
+    assert_eq!(refuse(&mut held_record(Mode::Shared), 110, &single), (Some(22), NoWrite));
     for mode in [Mode::Exclusive, Mode::Shared] {
-        assert_eq!(refuse(&mut held(Mode::Exclusive).0, 110, &claim(mode)), (Some(22), false));
+        assert_eq!(refuse(&mut held_record(Mode::Exclusive), 110, &claim(mode)), (Some(22), NoWrite));
     }
 }
 
 #[test]
 fn a_waiting_writer_renews_its_entry_after_a_third_of_its_ttl() {
-    let (mut record, _) = held(Mode::Shared);
+    let mut record = held_record(Mode::Shared);
     let writer = claim(Mode::Exclusive);
-    assert_eq!(refuse(&mut record, 105, &writer), (Some(27), true));
-    assert_eq!(refuse(&mut record, 114, &writer), (Some(18), false));
-    assert_eq!(refuse(&mut record, 115, &claim(Mode::Exclusive)), (Some(17), false));
-    assert_eq!(refuse(&mut record, 115, &writer), (Some(17), true));
-    assert_eq!(refuse(&mut record, 116, &claim(Mode::Shared)), (Some(31), false));
-    assert_eq!(run(&mut record, 117, |rules| rules.release(&writer)), (Release::NotHeld, true));
+    assert_eq!(refuse(&mut record, 105, &writer), (Some(27), Write));
+    assert_eq!(refuse(&mut record, 114, &writer), (Some(18), NoWrite));
+    assert_eq!(refuse(&mut record, 115, &claim(Mode::Exclusive)), (Some(17), NoWrite));
+    assert_eq!(refuse(&mut record, 115, &writer), (Some(17), Write));
+    assert_eq!(refuse(&mut record, 116, &claim(Mode::Shared)), (Some(31), NoWrite));
+    assert_eq!(run(&mut record, 117, |rules| rules.release(&writer)), (Release::NotHeld, Write));
     assert_eq!(record.waiter, None);
 }
 
 #[test]
 fn a_foreign_holder_is_observed_once_that_is_due() {
-    for (observe_at, expected) in [(Some(111), (Some(1), false)), (Some(110), (None, true)), (None, (Some(90), false))]
+    for (observe_at, expected) in
+        [(Some(111), (Some(1), NoWrite)), (Some(110), (None, Write)), (None, (Some(90), NoWrite))]
     {
-        let (mut record, _) = held(Mode::Shared);
+        let mut record = held_record(Mode::Shared);
         record.foreign = foreign(observe_at);
         assert_eq!(refuse(&mut record, 110, &claim(Mode::Shared)), expected);
     }
@@ -105,7 +119,7 @@ fn a_foreign_holder_is_observed_once_that_is_due() {
 fn a_foreign_holder_ends_a_grant_at_its_extension() {
     let (mut record, holder) = held(Mode::Exclusive);
     record.foreign = foreign(None);
-    assert_eq!(run(&mut record, 110, |rules| rules.extend(&holder)), (Extension::Lost, true));
+    assert_eq!(run(&mut record, 110, |rules| rules.extend(&holder)), (Extension::Lost, Write));
     assert_eq!(record.holders, []);
 }
 
@@ -123,7 +137,7 @@ fn a_waiters_watch_ends_if_it_can_hold_the_lock_or_has_lost_its_place() {
     let (record, holder) = held(Mode::Exclusive);
     assert!(ends_watch(&record, &holder, Client::default(), Watching::Turn));
 
-    let (mut record, _) = held(Mode::Shared);
+    let mut record = held_record(Mode::Shared);
     let mut writer = claim(Mode::Exclusive);
     assert!(ends_watch(&record, &claim(Mode::Shared), Client::default(), Watching::Turn));
     assert!(!ends_watch(&record, &writer, Client::default(), Watching::Turn));
@@ -141,27 +155,30 @@ fn a_record_is_abandoned_only_long_after_its_write_its_grant_and_its_token() {
         (100, 150, TokenSource::Clock, 151),
         (100, 150, TokenSource::Revision, 132),
     ] {
-        let (mut record, _) = held(Mode::Exclusive);
+        let mut record = held_record(Mode::Exclusive);
         record.written = at(written);
-        record.highest = at(token).0;
-        let results = [last_use - 1, last_use].map(|time| is_abandoned(record.clone(), at(time) + RETENTION, tokens));
-        assert_eq!(results, [false, true], "{written}, {token}, {tokens:?}");
+        record.highest = at(token).as_micros();
+        let is_abandoned_since = |time| is_abandoned(record.clone(), at(time) + RETENTION, tokens);
+        assert!(!is_abandoned_since(last_use - 1), "{written}, {token}, {tokens:?}");
+        assert!(is_abandoned_since(last_use), "{written}, {token}, {tokens:?}");
     }
 }
 
 /// Sends a request of a claim that has been overtaken since it got `ticket`. Returns whether it has needed a write.
 fn queue(record: &mut Record, now: u32, claim: &mut Claim, ticket: u64) -> bool {
     claim.place = Some(WaiterState { ticket, is_stored: false }.into_place());
-    refuse(record, now, claim).1
+    let (_, effect) = refuse(record, now, claim);
+    effect == Write
 }
 
 fn is_granted(record: &mut Record, now: u32, claim: &Claim) -> bool {
-    matches!(run(record, now, |rules| rules.acquire(claim).unwrap()).0, Attempt::Granted(_))
+    let (attempt, _) = run(record, now, |rules| rules.acquire(claim).unwrap());
+    matches!(attempt, Attempt::Granted(_))
 }
 
 #[test]
 fn a_full_queue_keeps_the_oldest_tickets() {
-    let (mut record, _) = held(Mode::Exclusive);
+    let mut record = held_record(Mode::Exclusive);
     for ticket in (1..=20).rev() {
         assert!(queue(&mut record, 101, &mut claim(Mode::Exclusive), ticket));
     }
@@ -171,27 +188,37 @@ fn a_full_queue_keeps_the_oldest_tickets() {
 
 #[test]
 fn the_queue_is_not_written_while_that_could_harm_a_holder() {
-    let (record, _) = held(Mode::Exclusive);
+    let record = held_record(Mode::Exclusive);
     let writes = |mut record: Record, now: u32| queue(&mut record, now, &mut claim(Mode::Exclusive), 1);
-    assert_eq!([114, 115].map(|now| writes(record.clone(), now)), [true, false]);
-    let [mut of_old_client, mut of_other_library] = [record.clone(), record];
+    assert!(writes(record.clone(), 114));
+    assert!(!writes(record.clone(), 115));
+
+    let mut of_old_client = record.clone();
     of_old_client.holders[0].due = None;
+    assert!(!writes(of_old_client, 101));
+
+    let mut of_other_library = record;
     of_other_library.foreign = foreign(None);
-    assert_eq!([of_old_client, of_other_library].map(|record| writes(record, 101)), [false, false]);
+    assert!(!writes(of_other_library, 101));
 }
 
 #[test]
 fn a_waiting_writer_admits_only_the_readers_that_have_queued_before_it() {
     let (mut record, holder) = held(Mode::Exclusive);
-    let [mut first, mut second, mut late] = [Mode::Shared; 3].map(claim);
+    let mut first = claim(Mode::Shared);
+    let mut second = claim(Mode::Shared);
+    let mut late = claim(Mode::Shared);
     let mut writer = claim(Mode::Exclusive);
     for waiter in [&mut first, &mut second, &mut writer] {
         queue(&mut record, 101, waiter, 2);
     }
     run(&mut record, 102, |rules| rules.release(&holder));
-    assert_eq!([&writer, &first, &writer].map(|claim| is_granted(&mut record, 102, claim)), [false, true, false]);
+    assert!(!is_granted(&mut record, 102, &writer));
+    assert!(is_granted(&mut record, 102, &first));
+    assert!(!is_granted(&mut record, 102, &writer));
     assert!(queue(&mut record, 102, &mut late, 1));
-    assert_eq!([&second, &late].map(|claim| is_granted(&mut record, 102, claim)), [true, false]);
+    assert!(is_granted(&mut record, 102, &second));
+    assert!(!is_granted(&mut record, 102, &late));
     // The write of an old client drops the queue.
     record.queue.waiters.clear();
     assert!(!queue(&mut record, 103, &mut late, 1));
@@ -206,14 +233,14 @@ fn the_queue_expires_one_turn_after_the_lock_has_become_free() {
             run(&mut record, 114, |rules| rules.release(&holder));
         }
         assert!(queue(&mut record, free_at + 3, &mut claim(Mode::Exclusive), 2));
-        assert_eq!(refuse(&mut record, free_at + 4, &claim(Mode::Exclusive)), (Some(1), false));
+        assert_eq!(refuse(&mut record, free_at + 4, &claim(Mode::Exclusive)), (Some(1), NoWrite));
         assert!(is_granted(&mut record, free_at + 5, &claim(Mode::Exclusive)));
     }
 }
 
 #[test]
 fn a_queue_entry_lasts_for_at_most_30_seconds() {
-    let (mut record, _) = held(Mode::Exclusive);
+    let mut record = held_record(Mode::Exclusive);
     let mut waiter = claim(Mode::Exclusive);
     waiter.ttl = SECOND * 600;
     queue(&mut record, 101, &mut waiter, 1);

@@ -40,7 +40,9 @@ impl Store for Frozen {
     }
 
     async fn read(&self, _: &Key) -> Result<Snapshot<()>> {
-        self.reads.lock().unwrap().pop_front().transpose()?;
+        if let Some(result) = self.reads.lock().unwrap().pop_front() {
+            result?;
+        }
         Ok(Snapshot::new(self.record.written, Some(Stored::new((), Ok(self.record.clone())).with_revision(5))))
     }
 
@@ -99,11 +101,13 @@ async fn a_watch_ignores_a_state_that_is_not_newer_than_its_read() {
 
 #[tokio::test(start_paused = true)]
 async fn a_last_retry_waits_only_briefly_for_another_readers_dead_connection() {
-    let (backend, set) = Server::new(TokenSource::Revision).link();
-    let [mut holder, mut other] = [claim(), claim()];
-    [holder.mode, other.mode] = [Mode::Shared; 2];
+    let (backend, set_network) = Server::new(TokenSource::Revision).link();
+    let mut holder = claim();
+    let mut other = claim();
+    holder.mode = Mode::Shared;
+    other.mode = Mode::Shared;
     backend.try_acquire_shared(&holder).await.unwrap();
-    set(Network::Forgotten);
+    set_network(Network::Forgotten);
     let mut hanging = backend.try_acquire_shared(&other);
     timeout(SECOND / 100, &mut hanging).await.unwrap_err();
     holder.is_last_retry = true;
@@ -115,10 +119,10 @@ async fn a_last_retry_waits_only_briefly_for_another_readers_dead_connection() {
 #[tokio::test(start_paused = true)]
 async fn the_short_extensions_of_one_client_do_not_conflict_on_a_slow_store() {
     let server = Server::new(TokenSource::Revision);
-    let (backend, set) = server.link();
+    let (backend, set_network) = server.link();
     let lock = client(backend).lock("a").shared();
     let guards = try_join_all((0..50).map(|_| lock.acquire())).await.unwrap();
-    set(Network::Slow(Duration::from_millis(99)));
+    set_network(Network::Slow(Duration::from_millis(99)));
     for _ in 0..100 {
         // Its writes keep each batch busy for two round trips.
         drop(lock.acquire().await.unwrap());

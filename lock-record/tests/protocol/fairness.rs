@@ -13,15 +13,23 @@ use crate::store::{SECOND, Server};
 
 const HOLD: Duration = Duration::from_millis(100);
 
-fn server(has_cheap_writes: bool) -> Server {
+/// Whether a store declares `has_cheap_writes`.
+#[derive(Clone, Copy, PartialEq)]
+enum Writes {
+    Cheap,
+    Expensive,
+}
+use Writes::{Cheap, Expensive};
+
+fn server(write_cost: Writes) -> Server {
     fastrand::seed(1);
     let mut server = Server::new(TokenSource::Revision);
-    server.properties.has_cheap_writes = has_cheap_writes;
+    server.properties.has_cheap_writes = write_cost == Cheap;
     server
 }
 
 fn lock_on(backend: impl Backend) -> Lock {
-    // It leaves no room for the suffix of a pause request.
+    // This name leaves no room for the suffix of a pause request.
     let name = "ü".repeat(256);
     LockClient::builder(backend).clock(Clock::tokio()).on_runtime(Handle::current()).build().lock(name)
 }
@@ -49,7 +57,7 @@ fn writes(server: &Server) -> u64 {
 #[ignore = "takes seconds: scripts/test --full simulation"]
 async fn distant_readers_keep_their_lock_while_near_ones_come_and_go() {
     for (round_trip, ttl) in [(200, 30), (400, 30), (70, 5)] {
-        let server = server(false);
+        let server = server(Expensive);
         let far = lock(&server, round_trip).shared().ttl(SECOND * ttl);
         let guards = join_all((0..4).map(|_| far.acquire())).await;
         let near = lock(&server, 2).shared().ttl(SECOND * ttl);
@@ -65,8 +73,8 @@ async fn distant_readers_keep_their_lock_while_near_ones_come_and_go() {
 
 #[tokio::test(start_paused = true)]
 async fn a_distant_writer_is_not_starved_by_readers_or_writers() {
-    for (has_cheap_writes, is_shared) in [(false, false), (false, true), (true, false), (true, true)] {
-        let server = server(has_cheap_writes);
+    for (write_cost, is_shared) in [(Expensive, false), (Expensive, true), (Cheap, false), (Cheap, true)] {
+        let server = server(write_cost);
         let near = lock(&server, 2);
         start_looping(if is_shared { near.shared() } else { near });
         sleep(SECOND).await;
@@ -76,8 +84,10 @@ async fn a_distant_writer_is_not_starved_by_readers_or_writers() {
 
 #[tokio::test(start_paused = true)]
 async fn a_distant_force_release_is_not_starved() {
-    let server = server(false);
-    (0..3).for_each(|_| start_looping(lock(&server, 2).shared()));
+    let server = server(Expensive);
+    for _ in 0..3 {
+        start_looping(lock(&server, 2).shared());
+    }
     let stuck = lock(&server, 2).shared().acquire().await.unwrap();
     lock(&server, 200).force_release(Some(stuck.token())).await.unwrap();
     timeout(SECOND * 2, stuck.lost()).await.unwrap();
@@ -85,7 +95,7 @@ async fn a_distant_force_release_is_not_starved() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_extension_names_contention_if_no_pause_is_long_enough() {
-    let server = server(false);
+    let server = server(Expensive);
     let guard = lock(&server, 1000).shared().acquire().await.unwrap();
     start_looping(lock(&server, 2).shared());
     let error = guard.extend(SECOND * 30).await.unwrap_err();
@@ -94,7 +104,7 @@ async fn a_failed_extension_names_contention_if_no_pause_is_long_enough() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pause_does_not_outlast_a_short_lease_that_is_extended_to_a_long_one() {
-    let server = server(false);
+    let server = server(Expensive);
     start_looping(lock(&server, 400).shared());
     let near = lock(&server, 2).shared().ttl(SECOND);
     for _ in 0..200 {
@@ -110,7 +120,7 @@ async fn a_pause_does_not_outlast_a_short_lease_that_is_extended_to_a_long_one()
 async fn readers_wait_if_the_record_cannot_take_their_extensions() {
     // The limit is two fifteenths of the TTL per round trip, and at least 8.
     for (ttl, limit) in [(30, 19), (10, 8)] {
-        let server = server(false);
+        let server = server(Expensive);
         let reader = || lock(&server, 200).shared().ttl(SECOND * ttl);
         let mut guards = Vec::new();
         for _ in 0..30 {
@@ -131,15 +141,16 @@ async fn readers_wait_if_the_record_cannot_take_their_extensions() {
 #[tokio::test(start_paused = true)]
 #[ignore = "takes seconds: scripts/test --full simulation"]
 async fn looping_contenders_take_turns_even_if_not_all_fit_in_the_queue() {
-    for (has_cheap_writes, clients) in [(true, 4), (false, 4), (true, 20)] {
-        let server = server(has_cheap_writes);
+    for (write_cost, clients) in [(Cheap, 4), (Expensive, 4), (Cheap, 20)] {
+        let server = server(write_cost);
         let grants = Cell::new(0);
         let contend = async |index: u64| {
             let lock = lock(&server, 2 + index);
             for _ in 0..4 {
                 let before = grants.get();
                 let guard = lock.acquire().await.unwrap();
-                let overtaken = grants.replace(grants.get() + 1) - before;
+                let overtaken = grants.get() - before;
+                grants.set(grants.get() + 1);
                 assert!(overtaken <= clients * 3 / 2, "{overtaken} grants among {clients} clients");
                 sleep(SECOND * 3).await;
                 guard.release().await.unwrap();
@@ -151,7 +162,7 @@ async fn looping_contenders_take_turns_even_if_not_all_fit_in_the_queue() {
 
 #[tokio::test(start_paused = true)]
 async fn waiters_that_crash_together_delay_the_next_one_by_one_turn() {
-    let server = server(true);
+    let server = server(Cheap);
     let holder = lock(&server, 2);
     let guard = holder.acquire().await.unwrap();
     let crashes = [(); 5].map(|()| {
@@ -172,8 +183,8 @@ async fn waiters_that_crash_together_delay_the_next_one_by_one_turn() {
 
 #[tokio::test(start_paused = true)]
 async fn a_standby_writes_only_if_that_is_cheap() {
-    for (has_cheap_writes, expected) in [(false, 0), (true, 3)] {
-        let server = server(has_cheap_writes);
+    for (write_cost, expected) in [(Expensive, 0), (Cheap, 3)] {
+        let server = server(write_cost);
         let _guard = lock(&server, 2).ttl(SECOND * 3600).acquire().await.unwrap();
         let before = writes(&server);
         tokio::spawn(lock(&server, 2).acquire());
@@ -184,7 +195,7 @@ async fn a_standby_writes_only_if_that_is_cheap() {
 
 #[tokio::test(start_paused = true)]
 async fn waits_that_end_during_conflicts_for_the_queue_are_timeouts() {
-    let server = server(true);
+    let server = server(Cheap);
     let guard = lock(&server, 2).acquire().await.unwrap();
     for result in join_all((0..16).map(|_| lock(&server, 70).wait(SECOND).acquire())).await {
         assert_eq!(result.unwrap_err().kind(), ErrorKind::Timeout);
@@ -197,7 +208,7 @@ async fn waits_that_end_during_conflicts_for_the_queue_are_timeouts() {
 #[tokio::test(start_paused = true)]
 async fn waiters_that_come_and_go_do_not_end_a_short_distant_lease() {
     for wait in [HOLD * 5, SECOND * 11] {
-        let server = server(true);
+        let server = server(Cheap);
         let guard = lock(&server, 200).ttl(SECOND * 3).acquire().await.unwrap();
         let give_up = async |index: u32| {
             let waiter = lock(&server, 2).wait(wait + HOLD * index);
@@ -212,7 +223,7 @@ async fn waiters_that_come_and_go_do_not_end_a_short_distant_lease() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lock_stays_busy_although_most_waits_time_out() {
-    let server = server(true);
+    let server = server(Cheap);
     let grants = Cell::new(0);
     let contend = async |_| {
         let lock = lock(&server, 30).wait(HOLD * 5);
@@ -229,7 +240,7 @@ async fn a_lock_stays_busy_although_most_waits_time_out() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_that_ends_during_a_pause_is_a_timeout() {
-    let server = server(false);
+    let server = server(Expensive);
     start_looping(lock(&server, 400).shared());
     let near = lock(&server, 2).shared().wait(HOLD * 3);
     let mut timeouts = 0;

@@ -15,19 +15,19 @@ const DISTANT: Network = Network::Slow(Duration::from_millis(69));
 fn client() -> (LockClient, impl Fn(Network)) {
     let mut server = Server::new(TokenSource::Clock);
     server.properties.can_delete = false;
-    let (backend, set) = server.link();
-    set(DISTANT);
-    (LockClient::builder(backend).clock(Clock::tokio()).on_runtime(Handle::current()).build(), set)
+    let (backend, set_network) = server.link();
+    set_network(DISTANT);
+    (LockClient::builder(backend).clock(Clock::tokio()).on_runtime(Handle::current()).build(), set_network)
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_busy_client_recovers_from_a_stall() {
     // The capacity is 76 per second: 16 concurrent acquires of three requests each.
     const RATE: u32 = 60;
-    let (client, set) = client();
+    let (client, set_network) = client();
     let mut orders = Vec::new();
     for (network, seconds) in [(DISTANT, 2), (Network::Silent, 20), (DISTANT, 25)] {
-        set(network);
+        set_network(network);
         for _ in 0..RATE * seconds {
             let lock = client.lock(orders.len().to_string()).wait(SECOND * 10);
             orders.push(tokio::spawn(async move { lock.await?.finish().await }));
@@ -41,7 +41,7 @@ async fn a_busy_client_recovers_from_a_stall() {
 
 #[tokio::test(start_paused = true)]
 async fn an_extension_overtakes_a_backlog_of_releases() {
-    let (client, _set) = client();
+    let (client, _set_network) = client();
     let ttl = SECOND * 3600;
     let guards = (0..300).map(|number| client.lock(number.to_string()).ttl(ttl).acquire());
     let mut guards = try_join_all(guards).await.unwrap();
@@ -52,7 +52,7 @@ async fn an_extension_overtakes_a_backlog_of_releases() {
 
 #[tokio::test(start_paused = true)]
 async fn a_call_without_a_permit_in_time_is_not_sent() {
-    let (client, _set) = client();
+    let (client, _set_network) = client();
     let results = join_all((0..1500).map(async |number| client.lock(number.to_string()).inspect().await)).await;
     let errors = Vec::from_iter(results.into_iter().filter_map(Result::err));
     assert!(!errors.is_empty());

@@ -31,7 +31,8 @@ async fn a_grant_expires_within_its_bounds_at_any_phase_of_two_skewed_clocks() {
         behind.properties.clock_skew = SECOND * 3 / 2;
         let mut ahead = behind.clone();
         ahead.clock_ahead = behind.properties.clock_skew;
-        let [holder, rival] = if holder_is_ahead { [ahead, behind] } else { [behind, ahead] }.map(|it| it.backend());
+        let holder = if holder_is_ahead { ahead.backend() } else { behind.backend() };
+        let rival = if holder_is_ahead { behind.backend() } else { ahead.backend() };
         sleep(SECOND / 10 * tenths).await;
         let start = Instant::now();
         grant(&holder, &claim("a", 2)).await.unwrap();
@@ -172,7 +173,8 @@ async fn a_release_that_conflicts_with_its_own_copy_has_released() {
 async fn a_release_without_a_read_leaves_the_next_holder_its_grant() {
     let mut server = Server::new(TokenSource::Clock);
     server.can_skip_read = true;
-    let [backend, other] = [server.backend(), server.backend()];
+    let backend = server.backend();
+    let other = server.backend();
     let holder = claim("a", 30);
     grant(&backend, &holder).await.unwrap();
     other.force_release(&holder.name, None).await.unwrap();

@@ -32,20 +32,31 @@ pub(crate) enum Mutation {
 pub(crate) struct State {
     pub(crate) revision: u64,
     pub(crate) conflicts: u32,
-    pub(crate) records: HashMap<Key, (u64, String)>,
+    pub(crate) records: HashMap<Key, Row>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Row {
+    version: u64,
+    text: String,
 }
 
 impl State {
     pub(crate) fn get(&self, key: &Key) -> Option<Stored<u64>> {
-        let (version, text) = self.records.get(key)?;
-        Some(Stored::new(*version, Record::decode(text)).with_revision(*version))
+        let row = self.records.get(key)?;
+        Some(Stored::new(row.version, Record::decode(&row.text)).with_revision(row.version))
     }
 
     pub(crate) fn set(&mut self, key: &Key, text: String) {
-        if self.records.get(key).is_none_or(|(_, stored)| *stored != text) {
+        if self.records.get(key).is_none_or(|row| row.text != text) {
             self.revision += 1;
-            self.records.insert(key.clone(), (self.revision, text));
+            self.records.insert(key.clone(), Row { version: self.revision, text });
         }
+    }
+
+    /// Returns 0 for a missing record.
+    fn version(&self, key: &Key) -> u64 {
+        self.records.get(key).map_or(0, |row| row.version)
     }
 }
 
@@ -84,9 +95,11 @@ impl Server {
     }
 
     pub(crate) fn backend(&self) -> RecordBackend<MemoryStore> {
-        self.link().0
+        let (backend, _) = self.link();
+        backend
     }
 
+    /// Returns a backend, and a function that sets the state of its network.
     pub(crate) fn link(&self) -> (RecordBackend<MemoryStore>, impl Fn(Network) + use<>) {
         let network = watch::Sender::new(Network::Healthy);
         let delays_grant = Arc::new(AtomicBool::new(false));
@@ -112,10 +125,17 @@ pub(crate) struct MemoryStore {
     timeouts: Mutex<Timeouts>,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Timing {
+    Normal,
+    /// The request arrives only once the network is healthy again.
+    Delayed,
+}
+
 impl MemoryStore {
     async fn request<T: Send + 'static>(
         &self,
-        is_delayed: bool,
+        timing: Timing,
         handle: impl FnOnce(&Server) -> T + Send + 'static,
     ) -> Result<T> {
         let unavailable = || Error::new(ErrorKind::Unavailable, "no response");
@@ -127,16 +147,17 @@ impl MemoryStore {
         let server = self.server.clone();
         let delivery = tokio::spawn(async move {
             sleep(LATENCY).await;
-            if is_delayed || state == Network::Silent {
+            if timing == Timing::Delayed || state == Network::Silent {
                 let _ = network.wait_for(|state| *state == Network::Healthy).await;
             }
             let response = handle(&server);
             sleep(if let Network::Slow(delay) = state { delay } else { LATENCY }).await;
             let _ = network.wait_for(|state| *state != Network::RepliesLost).await;
-            (state != Network::RepliesLost).then_some(response)
+            if state == Network::RepliesLost { None } else { Some(response) }
         });
         let limit = self.timeouts.lock().unwrap().request_timeout();
-        timeout(limit, delivery).await.ok().and_then(|response| response.unwrap()).ok_or_else(unavailable)
+        let delivered = timeout(limit, delivery).await.map_err(|_| unavailable())?;
+        delivered.unwrap().ok_or_else(unavailable)
     }
 }
 
@@ -154,14 +175,17 @@ impl Store for MemoryStore {
 
     async fn read(&self, key: &Key) -> Result<Snapshot<u64>> {
         let key = key.clone();
-        self.request(false, move |server| Snapshot::new(server.now(), server.state.borrow().get(&key))).await
+        self.request(Timing::Normal, move |server| Snapshot::new(server.now(), server.state.borrow().get(&key))).await
     }
 
     async fn write(&self, key: &Key, previous: Option<&u64>, record: &Record) -> Result<Option<Stored<u64>>> {
         let key = key.clone();
         let mut record = record.clone();
         match self.server.mutation {
-            Some(Mutation::NoNonce) => (record.nonce, record.written) = Default::default(),
+            Some(Mutation::NoNonce) => {
+                record.nonce.clear();
+                record.written = ServerTime::default();
+            }
             Some(Mutation::CreationWithHolder) if previous.is_none() => {
                 return Ok(Some(Stored::new(0, Ok(record))));
             }
@@ -173,8 +197,9 @@ impl Store for MemoryStore {
         }
         let previous = previous.copied().unwrap_or(0);
         let is_delayed = !record.holders.is_empty() && self.delays_grant.swap(false, Ordering::Relaxed);
-        self.request(is_delayed, move |server| {
-            let current = server.state.borrow().records.get(&key).map_or(0, |(version, _)| *version);
+        let timing = if is_delayed { Timing::Delayed } else { Timing::Normal };
+        self.request(timing, move |server| {
+            let current = server.state.borrow().version(&key);
             if current != previous {
                 server.state.send_modify(|state| state.conflicts += 1);
                 return None;
@@ -187,7 +212,7 @@ impl Store for MemoryStore {
     }
 
     async fn list(&self, kind: Kind, _: &str) -> Result<(ServerTime, Vec<Stored<u64>>)> {
-        self.request(false, move |server| {
+        self.request(Timing::Normal, move |server| {
             let state = server.state.borrow();
             (server.now(), state.records.keys().filter(|key| key.kind == kind).flat_map(|key| state.get(key)).collect())
         })
@@ -195,21 +220,21 @@ impl Store for MemoryStore {
     }
 
     async fn delete(&self, key: &Key, version: &u64) -> Result<()> {
-        let target = (key.clone(), *version);
+        let key = key.clone();
+        let version = *version;
         let delete = move |state: &mut State| {
-            if state.records.get(&target.0).is_some_and(|(version, _)| *version == target.1) {
-                state.records.remove(&target.0);
+            if state.version(&key) == version {
+                state.records.remove(&key);
             }
         };
-        self.request(false, |server| server.state.send_modify(delete)).await
+        self.request(Timing::Normal, |server| server.state.send_modify(delete)).await
     }
 
     async fn watch(&self, key: &Key, _: lock_core::Watching) -> Option<BoxStream<'static, Stored<u64>>> {
         let mut network = self.network.subscribe();
-        let state = self.request(false, |server| server.state.subscribe()).await.ok()?;
+        let state = self.request(Timing::Normal, |server| server.state.subscribe()).await.ok()?;
         let changes = stream::unfold((state, key.clone(), None), |(mut state, key, seen)| async move {
-            let version = |state: &State| state.records.get(&key).map_or(0, |(version, _)| *version);
-            let stored = state.wait_for(|state| Some(version(state)) != seen).await.ok()?.get(&key);
+            let stored = state.wait_for(|state| Some(state.version(&key)) != seen).await.ok()?.get(&key);
             let stored = stored.unwrap_or(Stored::new(0, Ok(Record::new(key.name.clone()))));
             let seen = Some(stored.version);
             Some((stored, (state, key, seen)))

@@ -19,7 +19,10 @@ fn suite(tokens: TokenSource, mutation: Option<Mutation>) -> Suite {
 }
 
 fn service(server: &Server) -> Service {
-    let [direct, linked, evicted, observed] = [(); 4].map(|()| server.clone());
+    let direct = server.clone();
+    let linked = server.clone();
+    let evicted = server.clone();
+    let observed = server.clone();
     Service::new(move || direct.backend())
         .with_link(move || linked.link())
         .with_evict(move |name| {
