@@ -37,10 +37,12 @@ async fn benchmark() {
     println!("| store | enter | plain read | fenced read | plain write | fenced write |");
     for kind in ["postgres", "postgres_row", "sqlite", "sqlite_row", "redis", "etcd", "s3", "file"] {
         let store = Store::start(kind).await;
-        let [plain, fenced] = [store.create("plain", "0").await, store.create("fenced", "0").await];
+        let plain = store.create("plain", "0").await;
+        let fenced = store.create("fenced", "0").await;
         let times = measure(&*plain, &*fenced, TURNS).await;
         let [enter, plain_read, read, plain_write, write] = times.map(|time| time.as_secs_f64() * 1000.0);
-        let (reads, writes) = (read / plain_read, write / plain_write);
+        let reads = read / plain_read;
+        let writes = write / plain_write;
         println!(
             "| {kind}, ms | {enter:.2} | {plain_read:.2} | {read:.2} ({reads:.1}) | {plain_write:.2} | {write:.2} \
              ({writes:.1}) |"

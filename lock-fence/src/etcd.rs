@@ -68,11 +68,13 @@ impl EtcdFence {
         loop {
             let found = client.get(fence.key.as_str(), None).await.map_err(Error::store)?;
             let record = fence.parse(&found)?.admit(fence.holder)?;
-            let revision = found.kvs().first().map_or(0, |found| found.mod_revision());
+            // etcd compares a missing key as revision 0.
+            let revision = found.kvs().first().map_or(0, |pair| pair.mod_revision());
             let txn = Txn::new()
                 .when([Compare::mod_revision(fence.key.as_str(), CompareOp::Equal, revision)])
                 .and_then([TxnOp::put(fence.key.as_str(), record.to_string(), None)]);
-            if client.txn(txn).await.map_err(Error::store)?.succeeded() {
+            let response = client.txn(txn).await.map_err(Error::store)?;
+            if response.succeeded() {
                 return Ok(fence);
             }
         }
@@ -90,7 +92,8 @@ impl EtcdFence {
     pub async fn read(&self, key: impl Into<Vec<u8>>, options: Option<GetOptions>) -> Result<GetResponse> {
         let txn = Txn::new().and_then([TxnOp::get(key, options), TxnOp::get(self.key.as_str(), None)]);
         let mut responses = self.client.clone().txn(txn).await.map_err(Error::store)?.op_responses();
-        self.parse(&pop_get(&mut responses)?)?.check(self.holder)?;
+        let token_response = pop_get(&mut responses)?;
+        self.parse(&token_response)?.check(self.holder)?;
         pop_get(&mut responses)
     }
 
@@ -111,16 +114,21 @@ impl EtcdFence {
         let key = self.key.as_str();
         let token = self.holder.token.to_padded();
         // The condition is inverted because every comparison with a missing key's value is false.
-        let txn = Txn::new()
-            .when([Compare::value(key, CompareOp::Greater, token.as_str())])
-            .and_then([TxnOp::get(key, None)])
-            .or_else(Vec::from_iter(operations.into_iter().chain([TxnOp::put(key, token, None)])));
+        let has_newer_token = Compare::value(key, CompareOp::Greater, token.as_str());
+        let writes: Vec<TxnOp> = operations.into_iter().chain([TxnOp::put(key, token, None)]).collect();
+        let txn = Txn::new().when([has_newer_token]).and_then([TxnOp::get(key, None)]).or_else(writes);
         let response = self.client.clone().txn(txn).await.map_err(Error::store)?;
+
         let mut responses = response.op_responses();
-        if response.succeeded() {
-            let newer = self.parse(&pop_get(&mut responses)?)?.token;
-            return Err(newer.map_or_else(|| self.not_a_token(), |newer| self.holder.stale(newer)));
+        let is_rejected = response.succeeded();
+        if is_rejected {
+            let token_response = pop_get(&mut responses)?;
+            return match self.parse(&token_response)?.token {
+                Some(newer) => Err(self.holder.stale(newer)),
+                None => Err(self.not_a_token()),
+            };
         }
+        // The last response is that of the fence's own put.
         responses.pop();
         Ok(responses)
     }

@@ -24,10 +24,13 @@ impl Holder {
         Self { token: lease.token(), is_reader: lease.mode() != Mode::Exclusive, slot: None, has_own_record: true }
     }
 
-    /// For a store with a separate record for each slot: returns the name of the record of `lease`, and its holder as
-    /// that record sees it.
+    /// Returns the record's name and the holder, for a store that keeps a separate record for each slot of a semaphore.
+    /// The slot becomes a part of the name, so the holder has none.
     pub(crate) fn in_record(lease: &Lease, name: impl Into<String>) -> (String, Self) {
-        let name = name.into() + &lease.slot().map(|slot| format!("/permit/{slot}")).unwrap_or_default();
+        let mut name = name.into();
+        if let Some(slot) = lease.slot() {
+            name.push_str(&format!("/permit/{slot}"));
+        }
         let has_own_record = name == lease.name().as_str();
         (name, Self { has_own_record, ..Self::for_lock(lease) })
     }

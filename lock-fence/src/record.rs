@@ -24,11 +24,12 @@ pub(crate) struct Record {
 
 impl Record {
     pub(crate) fn check(&self, holder: Holder) -> Result<()> {
-        holder.check_against(match holder.slot {
+        let highest_conflicting = match holder.slot {
             Some(slot) => self.slots.get(&slot).copied(),
             None if holder.is_reader => self.written,
             None => self.token,
-        })
+        };
+        holder.check_against(highest_conflicting)
     }
 
     /// Returns the record after `holder` has entered, unless it is stale.
@@ -36,22 +37,32 @@ impl Record {
         self.check(holder)?;
         let mut record = self.clone();
         match holder.slot {
-            Some(slot) => _ = record.slots.insert(slot, holder.token),
+            Some(slot) => {
+                record.slots.insert(slot, holder.token);
+            }
             None if holder.is_reader => record.token = record.token.max(Some(holder.token)),
-            None => (record.token, record.written) = (Some(holder.token), Some(holder.token)),
+            None => {
+                record.token = Some(holder.token);
+                record.written = Some(holder.token);
+            }
         }
         Ok(record)
     }
 
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let mut words = str::from_utf8(text).ok()?.split(' ').peekable();
-        let token = parse_padded(words.next()?)?;
-        let written = words.next_if(|word| !word.contains(':')).map_or(Some(token), parse_padded)?;
-        let slots = words.map(|word| {
-            let (slot, token) = word.split_once(':')?;
-            Some((slot.parse().ok()?, parse_padded(token)??))
-        });
-        Some(Self { token, written, slots: slots.collect::<Option<_>>()? })
+        let token = parse_padded(words.next()?).ok()?;
+        let written = match words.next_if(|word| !word.contains(':')) {
+            Some(word) => parse_padded(word).ok()?,
+            None => token,
+        };
+        let mut slots = BTreeMap::new();
+        for word in words {
+            let (slot, slot_token) = word.split_once(':')?;
+            let Ok(Some(slot_token)) = parse_padded(slot_token) else { return None };
+            slots.insert(slot.parse().ok()?, slot_token);
+        }
+        Some(Self { token, written, slots })
     }
 }
 
@@ -61,7 +72,10 @@ impl fmt::Display for Record {
         if self.written != self.token {
             write!(f, " {}", padded(self.written))?;
         }
-        self.slots.iter().try_for_each(|(slot, token)| write!(f, " {slot}:{}", token.to_padded()))
+        for (slot, token) in &self.slots {
+            write!(f, " {slot}:{}", token.to_padded())?;
+        }
+        Ok(())
     }
 }
 
@@ -69,14 +83,23 @@ pub(crate) fn padded(token: Option<FencingToken>) -> String {
     token.map_or_else(|| "0".repeat(DIGITS), FencingToken::to_padded)
 }
 
-/// Returns `Some(None)` for 0, and `None` for a number that is too large.
-pub(crate) fn token_or_zero(number: u64) -> Option<Option<FencingToken>> {
-    if number == 0 { Some(None) } else { FencingToken::new(number).ok().map(Some) }
+/// A stored value is neither a fencing token nor 0.
+pub(crate) struct InvalidToken;
+
+/// Converts a stored number, in which 0 stands for no token.
+pub(crate) fn token_or_zero(number: u64) -> Result<Option<FencingToken>, InvalidToken> {
+    if number == 0 {
+        return Ok(None);
+    }
+    FencingToken::new(number).map(Some).map_err(|_| InvalidToken)
 }
 
-fn parse_padded(word: &str) -> Option<Option<FencingToken>> {
-    let is_padded = word.len() == DIGITS && word.bytes().all(|byte| byte.is_ascii_digit());
-    token_or_zero(word.parse().ok().filter(|_| is_padded)?)
+fn parse_padded(word: &str) -> Result<Option<FencingToken>, InvalidToken> {
+    if word.len() != DIGITS || !word.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Err(InvalidToken);
+    }
+    let number = word.parse().map_err(|_| InvalidToken)?;
+    token_or_zero(number)
 }
 
 #[cfg(test)]

@@ -15,7 +15,10 @@ pub(super) fn resolve(path: &Path) -> Result<PathBuf> {
     let mut path = path::absolute(path).map_err(failed(path))?;
     for _ in 0..MAX_LINKS {
         match if_exists(path.symlink_metadata()).map_err(failed(&path))? {
-            Some(found) if found.is_symlink() => path = path.with_file_name(path.read_link().map_err(failed(&path))?),
+            Some(found) if found.is_symlink() => {
+                let target = path.read_link().map_err(failed(&path))?;
+                path = path.with_file_name(target);
+            }
             Some(found) if !found.is_file() => break,
             _ => return Ok(path),
         }
@@ -26,16 +29,22 @@ pub(super) fn resolve(path: &Path) -> Result<PathBuf> {
 /// Replaces a file atomically and durably. The caller needs exclusive use of `temporary`, in the same directory.
 pub(super) fn replace(path: &Path, content: &[u8], temporary: &Path) -> io::Result<()> {
     if_exists(fs::remove_file(temporary))?;
-    let result = create_like(temporary, path).and_then(|mut file| {
-        file.write_all(content)?;
-        file.sync_all()?;
-        fs::rename(temporary, path)
-    });
-    result.inspect_err(|_| _ = fs::remove_file(temporary))?;
+    if let Err(error) = write_and_rename(path, content, temporary) {
+        let _ = fs::remove_file(temporary);
+        return Err(error);
+    }
     sync_directory_of(path)
 }
 
-/// Creates a file with the permissions and, if possible, the owner of `model`. If there is none, it has the defaults.
+fn write_and_rename(path: &Path, content: &[u8], temporary: &Path) -> io::Result<()> {
+    let mut file = create_like(temporary, path)?;
+    file.write_all(content)?;
+    file.sync_all()?;
+    fs::rename(temporary, path)
+}
+
+/// Creates a file with the permissions and, if possible, the owner of `model`. If `model` does not exist, the file gets
+/// the defaults.
 fn create_like(path: &Path, model: &Path) -> io::Result<File> {
     let mut options = File::options();
     options.write(true).create_new(true);
@@ -45,9 +54,18 @@ fn create_like(path: &Path, model: &Path) -> io::Result<File> {
     options.mode(0o600);
     let file = options.open(path)?;
     #[cfg(unix)]
-    let _ = fchown(&file, Some(model.uid()), Some(model.gid())).or_else(|_| fchown(&file, None, Some(model.gid())));
+    copy_ownership(&file, &model);
     file.set_permissions(model.permissions())?;
     Ok(file)
+}
+
+/// Sets the owner and the group. A process that may not change the owner can often still set the group.
+#[cfg(unix)]
+fn copy_ownership(file: &File, model: &fs::Metadata) {
+    let result = fchown(file, Some(model.uid()), Some(model.gid()));
+    if result.is_err() {
+        let _ = fchown(file, None, Some(model.gid()));
+    }
 }
 
 /// Makes the file's directory entry durable. Only Unix can open a directory for that.

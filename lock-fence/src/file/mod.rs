@@ -128,17 +128,18 @@ impl FileFence {
         self.run(move |path, _| replace(path, &content, &with_suffix(path, ".token.new"))).await
     }
 
-    /// Holds the OS lock only within one blocking task, so that a future which is not polled cannot keep it.
+    /// Checks the token and runs `work` under the OS lock. The lock is held only within one blocking task, so that a
+    /// future which is not polled cannot keep it.
     async fn run<T, W>(&self, work: W) -> Result<T>
     where
         T: Send + 'static,
         W: Fn(&Path, &TokenFile) -> io::Result<T> + Send + Sync + 'static,
     {
-        let operation = Arc::new((self.clone(), work));
+        let operation = Arc::new(Operation { path: self.path.clone(), holder: self.holder, work });
         loop {
             let operation = Arc::clone(&operation);
             let attempt = move || {
-                let (Self { path, holder }, work) = &*operation;
+                let Operation { path, holder, work } = &*operation;
                 let Some(mut tokens) = TokenFile::try_lock(path)? else { return Ok(None) };
                 tokens.admit(*holder)?;
                 work(path, &tokens).map(Some).map_err(failed(path))
@@ -149,6 +150,13 @@ impl FileFence {
             }
         }
     }
+}
+
+/// What the attempts of one [`FileFence::run`] share.
+struct Operation<W> {
+    path: PathBuf,
+    holder: Holder,
+    work: W,
 }
 
 async fn unblock<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {

@@ -1,9 +1,9 @@
 //! The record of a fenced file.
 //!
-//! `PATH.token` contains only the token, so that a program without readers or permits needs to know nothing else. If
-//! the record has more, `PATH.token.all` contains all of it. Its `WRITTEN` counts only while its `TOKEN` is the one in
-//! `PATH.token`; otherwise the token is taken to be a writer's. So a crash between the updates of the two files can
-//! make current readers stale, but admits no stale one.
+//! `PATH.token` contains only the highest token, which is all that a program without readers or permits needs. Readers
+//! and permits also store the full [`Record`] in `PATH.token.all`. That file's writer token is valid only while both
+//! files have the same highest token; otherwise the highest token is assumed to be a writer's. So a crash between the
+//! updates of the two files can reject current readers, but never admits a stale one.
 use std::fs::{File, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
@@ -39,11 +39,15 @@ impl TokenFile {
     pub(super) fn admit(&mut self, holder: Holder) -> Result<()> {
         let all_path = with_suffix(&self.path, ".all");
         let token = read(&self.file, &self.path)?.token;
-        let all = if_exists(File::open(&all_path)).map_err(failed(&all_path))?;
-        let mut old = all.map_or_else(|| Ok(Record::default()), |all| read(&all, &all_path))?;
+        let mut old = match if_exists(File::open(&all_path)).map_err(failed(&all_path))? {
+            Some(all_file) => read(&all_file, &all_path)?,
+            None => Record::default(),
+        };
         if old.token != token {
-            (old.token, old.written) = (token, token);
+            old.token = token;
+            old.written = token;
         }
+
         let new = old.admit(holder)?;
         if new != old && (holder.is_reader || holder.slot.is_some()) {
             let temporary = with_suffix(&self.path, ".new");

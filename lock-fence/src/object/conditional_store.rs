@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 /// A fence assumes that the store **checks a condition atomically with the write**, once the whole body has arrived.
 #[derive(Clone)]
 #[non_exhaustive]
-pub struct ConditionalStore(pub(super) Arc<dyn ObjectStore>);
+pub struct ConditionalStore(Arc<dyn ObjectStore>);
 
 impl ConditionalStore {
     /// Checks that `store` enforces conditional writes. Some S3-compatible servers accept a condition and ignore it,
@@ -36,15 +36,22 @@ impl ConditionalStore {
         let probe = Probe::new(Path::default());
         let result = probe.run(&store).await;
         let _ = store.delete(&probe.path).await;
-        let fault = match result {
-            Ok(Ok(_)) => return Ok(Self(Arc::new(store))),
-            Ok(Err(fault)) => fault,
+
+        let verdict = match result {
+            Ok(verdict) => verdict,
             Err(StoreError::NotImplemented { .. } | StoreError::NotSupported { .. }) => {
-                "does not support conditional writes"
+                Err("does not support conditional writes")
             }
             Err(error) => return Err(failed(error)),
         };
-        Err(Error::Unsupported(format!("the object store {fault}, so it cannot be fenced")))
+        if let Err(fault) = verdict {
+            return Err(Error::Unsupported(format!("the object store {fault}, so it cannot be fenced")));
+        }
+        Ok(Self(Arc::new(store)))
+    }
+
+    pub(super) fn inner(&self) -> &Arc<dyn ObjectStore> {
+        &self.0
     }
 }
 

@@ -35,11 +35,12 @@ impl fmt::Display for ObjectError {
             StoreError::Unauthenticated { .. } => "authentication failed",
             _ => "request failed",
         })?;
-        // The types with the status and the body are private.
+        // `object_store` keeps the status and the body in private types, so they are extracted from its message.
         let text = self.0.to_string();
         for (label, marker) in [("HTTP status", "status code: "), ("code", "<Code>")] {
             if let Some((_, rest)) = text.split_once(marker) {
-                write!(f, ", {label} {}", rest.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default())?;
+                let value = rest.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default();
+                write!(f, ", {label} {value}")?;
             }
         }
         match io_error_kind(&self.0) {

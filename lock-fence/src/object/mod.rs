@@ -20,8 +20,8 @@ use crate::file_name::file_name;
 use crate::holder::Holder;
 use crate::record::{DIGITS, Record};
 
-/// Each conflict means that another holder has made progress, so this allows for the largest semaphore. It ends the
-/// retries if a cache or a proxy keeps returning a version that the store does not accept.
+/// Limits the retries in case a cache or a proxy keeps returning a version that the store does not accept. A real
+/// conflict means that another holder has made progress, so the limit exceeds the size of the largest semaphore.
 const MAX_ATTEMPTS: usize = 300;
 
 /// A fence around one object, in a store such as Amazon S3, Google Cloud Storage or Azure Blob Storage.
@@ -119,7 +119,12 @@ impl ObjectFence {
     pub async fn read(&self) -> Result<Bytes> {
         for _ in 0..MAX_ATTEMPTS {
             let (version, data) = self.get().await?;
-            if version.record.admit(self.holder)? == version.record || self.try_put(version, &data).await? {
+            let is_recorded = version.record.admit(self.holder)? == version.record;
+            if is_recorded {
+                return Ok(data);
+            }
+            let is_stored = self.try_put(version, &data).await?;
+            if is_stored {
                 return Ok(data);
             }
         }
@@ -143,7 +148,8 @@ impl ObjectFence {
         let data = data.into();
         let mut version = lock(&self.last_seen).clone();
         for _ in 0..MAX_ATTEMPTS {
-            if self.try_put(version, &data).await? {
+            let is_stored = self.try_put(version, &data).await?;
+            if is_stored {
                 return Ok(());
             }
             (version, _) = self.get().await?;
@@ -152,8 +158,8 @@ impl ObjectFence {
     }
 
     async fn get(&self) -> Result<(Version, Bytes)> {
-        let found = match self.store.0.get(&self.path).await {
-            Err(object_store::Error::NotFound { .. }) => return Ok(Default::default()),
+        let found = match self.store.inner().get(&self.path).await {
+            Err(object_store::Error::NotFound { .. }) => return Ok((Version::default(), Bytes::new())),
             found => found.map_err(failed)?,
         };
         let id = UpdateVersion { e_tag: found.meta.e_tag.clone(), version: found.meta.version.clone() };
@@ -176,7 +182,7 @@ impl ObjectFence {
         let payload = PutPayload::from_iter([Bytes::from(format!("{record}\n")), data.clone()]);
         let mode = old.id.map_or(PutMode::Create, PutMode::Update);
         let options = PutOptions { mode, attributes: old.attributes.clone(), ..PutOptions::default() };
-        match self.store.0.put_opts(&self.path, payload, options).await {
+        match self.store.inner().put_opts(&self.path, payload, options).await {
             Ok(new) => *lock(&self.last_seen) = Version { id: Some(new.into()), record, attributes: old.attributes },
             Err(error) if is_conflict(&error) => return Ok(false),
             Err(error) => return Err(failed(error)),
@@ -191,8 +197,9 @@ impl ObjectFence {
         if let Some(record) = Record::parse(line) {
             return Ok((record, content.slice(end + 1..)));
         }
+        let starts_with_token = line.get(..DIGITS).and_then(Record::parse).is_some();
         // Programs that fence the object themselves may have started it with the line "0".
-        if line == b"0" || line.get(..DIGITS).and_then(Record::parse).is_some() {
+        if line == b"0" || starts_with_token {
             return Err(Error::InvalidRecord(format!(
                 "the first line of the object {:?} could be a token line or data: if it is data, insert a line of \
                  {DIGITS} zeros before it; otherwise write it as {DIGITS} digits",

@@ -8,6 +8,11 @@ use object_store::{Error, Extensions, ObjectStore, PutMode, PutOptions, PutPaylo
 
 use super::error::io_error_kind;
 
+const WRITES_PER_ROUND: u8 = 3;
+
+/// How many connections MinIO can have closed in one round: one for each write that conflicts.
+const MAX_CLOSED_CONNECTIONS: u8 = WRITES_PER_ROUND - 1;
+
 /// Writes one new object. Each round sends two overlapping writes and then a third, all with the same condition, and
 /// exactly one must succeed. The first round creates the object, and the others replace it.
 #[derive(Debug)]
@@ -33,37 +38,44 @@ impl Probe {
         Self { path, rounds: 3, overlap_bytes: 1 << 20, overlap_extensions: Extensions::new() }
     }
 
-    /// Returns the last ETag of the object, or what the store does wrong.
+    /// Runs all rounds. The inner result is the verdict: the object's last ETag, or a description of the store's fault.
     ///
     /// # Errors
     ///
-    /// That of a request, unless it is a conflict.
+    /// Returns the error of a failed request. A conflict is not an error.
     pub async fn run(&self, store: &dyn ObjectStore) -> Result<Result<Option<String>, &'static str>> {
         let mut version = None;
         for round in 0..self.rounds {
             let mode = version.map_or(PutMode::Create, PutMode::Update);
-            // Each write has other content, because an ETag can be a hash of it.
-            let write = |number: u8, size: usize, extensions: Extensions| {
-                let options = PutOptions { mode: mode.clone(), extensions, ..PutOptions::default() };
-                self.put(store, vec![round * 3 + number; size].into(), options)
-            };
-            let race = [0, 1].map(|number| write(number, self.overlap_bytes, self.overlap_extensions.clone()));
-            let overlapping = accepted(join_all(race).await)?;
-            let later = accepted(vec![write(2, 1, Extensions::new()).await])?;
-            version = match (&overlapping[..], &later[..]) {
-                ([only], []) | ([], [only]) => Some(only.clone().into()),
-                ([], []) => return Ok(Err(Self::REJECTS_ALL)),
-                (_, []) => return Ok(Err("accepts overlapping writes that have the same condition")),
-                _ => return Ok(Err("ignores the conditions of writes")),
-            };
+            let accepted = self.run_round(store, round, mode).await?;
+            match accepted.only_write() {
+                Ok(write) => version = Some(write.clone().into()),
+                Err(fault) => return Ok(Err(fault)),
+            }
         }
         Ok(Ok(version.and_then(|version| version.e_tag)))
     }
 
-    /// MinIO closes a connection after a conflict without announcing it, so the next write on it can fail. A round
-    /// leaves up to two such connections.
+    async fn run_round(&self, store: &dyn ObjectStore, round: u8, mode: PutMode) -> Result<AcceptedWrites> {
+        let write = |number: u8, size: usize, extensions: Extensions| {
+            // Each write has different content, because an ETag can be a hash of the content.
+            let content = vec![round * WRITES_PER_ROUND + number; size];
+            let options = PutOptions { mode: mode.clone(), extensions, ..PutOptions::default() };
+            self.put(store, content.into(), options)
+        };
+        let first = write(0, self.overlap_bytes, self.overlap_extensions.clone());
+        let second = write(1, self.overlap_bytes, self.overlap_extensions.clone());
+        let overlapping = without_conflicts(join_all([first, second]).await)?;
+
+        let later_bytes = 1;
+        let third = write(2, later_bytes, Extensions::new()).await;
+        let later = without_conflicts(vec![third])?;
+        Ok(AcceptedWrites { overlapping, later })
+    }
+
+    /// Retries a write on a closed connection. MinIO closes a connection after a conflict without announcing it.
     async fn put(&self, store: &dyn ObjectStore, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
-        for _ in 0..2 {
+        for _ in 0..MAX_CLOSED_CONNECTIONS {
             match store.put_opts(&self.path, payload.clone(), options.clone()).await {
                 Err(error) if matches!(io_error_kind(&error), Some(BrokenPipe | ConnectionReset)) => {}
                 result => return result,
@@ -73,7 +85,25 @@ impl Probe {
     }
 }
 
-fn accepted(results: Vec<Result<PutResult>>) -> Result<Vec<PutResult>> {
+/// The writes of one round that the store has accepted.
+struct AcceptedWrites {
+    overlapping: Vec<PutResult>,
+    later: Vec<PutResult>,
+}
+
+impl AcceptedWrites {
+    /// Returns the accepted write if there is exactly one, and otherwise the store's fault.
+    fn only_write(&self) -> Result<&PutResult, &'static str> {
+        match (self.overlapping.as_slice(), self.later.as_slice()) {
+            ([only], []) | ([], [only]) => Ok(only),
+            ([], []) => Err(Probe::REJECTS_ALL),
+            (_, []) => Err("accepts overlapping writes that have the same condition"),
+            _ => Err("ignores the conditions of writes"),
+        }
+    }
+}
+
+fn without_conflicts(results: Vec<Result<PutResult>>) -> Result<Vec<PutResult>> {
     results.into_iter().filter(|result| !result.as_ref().is_err_and(is_conflict)).collect()
 }
 

@@ -122,11 +122,15 @@ impl<C: ConnectionLike + Clone> RedisFence<C> {
         self.read(commands).await
     }
 
-    /// Returns the command's name and arguments, unless the script could apply it only in part or would undo it.
+    /// Returns the command's name and arguments. Refuses a command that the script cannot run, or that would overwrite
+    /// the token.
     fn words<'a>(&self, command: &'a Cmd) -> Result<Vec<&'a [u8]>> {
         let refuse = |reason: &str| Err(Error::Unsupported(format!("a fenced Redis command {reason}")));
-        let words = command.args_iter().map(|word| if let Arg::Simple(word) = word { Some(word) } else { None });
-        let Some(words) = words.collect::<Option<Vec<_>>>() else { return refuse("needs an explicit cursor") };
+        let mut words = Vec::new();
+        for argument in command.args_iter() {
+            let Arg::Simple(word) = argument else { return refuse("needs an explicit cursor") };
+            words.push(word);
+        }
         if words.len() > MAX_WORDS {
             return refuse(&format!("can have at most {MAX_WORDS} arguments: split it"));
         }

@@ -38,12 +38,29 @@ pub trait Driver: sqlx::Database {
         arguments: Self::Arguments,
     ) -> Result<Vec<Self::Row>>;
 
-    /// Decodes a nullable integer column. SQLite reports its name in the case in which it was declared.
+    /// Decodes a nullable integer column, whose name is matched without case because SQLite reports it as declared.
+    /// `Integer::read` names the possible results.
     fn integer(row: &Self::Row, column: &str) -> Option<Option<i64>>;
 
     fn encode_integer(arguments: &mut Self::Arguments, value: i64) -> Result<(), BoxDynError>;
 
     fn encode_text(arguments: &mut Self::Arguments, value: &str) -> Result<(), BoxDynError>;
+}
+
+/// The value of a nullable integer column.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Integer {
+    Value(i64),
+    Null,
+    /// The column is missing, or has another type.
+    Invalid,
+}
+
+impl Integer {
+    pub(super) fn read<DB: Driver>(row: &DB::Row, column: &str) -> Self {
+        let Some(nullable) = DB::integer(row, column) else { return Self::Invalid };
+        nullable.map_or(Self::Null, Self::Value)
+    }
 }
 
 macro_rules! driver {
@@ -88,7 +105,11 @@ macro_rules! driver {
 
             fn integer(row: &Self::Row, column: &str) -> Option<Option<i64>> {
                 let index = row.columns().iter().position(|found| found.name().eq_ignore_ascii_case(column))?;
-                row.try_get(index).ok().or_else(|| Some(row.try_get::<Option<i32>, _>(index).ok()?.map(i64::from)))
+                if let Ok(wide) = row.try_get::<Option<i64>, _>(index) {
+                    return Some(wide);
+                }
+                let narrow = row.try_get::<Option<i32>, _>(index).ok()?;
+                Some(narrow.map(i64::from))
             }
 
             fn encode_integer(arguments: &mut Self::Arguments, value: i64) -> Result<(), BoxDynError> {

@@ -11,6 +11,7 @@ mod token_row;
 use lock_core::{FencingToken, Lease};
 use sqlx::{Pool, Transaction};
 
+use self::database::Integer;
 pub use self::database::SqlDatabase;
 use self::token_row::Key;
 pub use self::token_row::TokenRow;
@@ -23,6 +24,9 @@ const SERIALIZATION_FAILURE: &str = "40001";
 
 /// The value of `written` in [`SqlFence::select_or_insert`] if the table has no such column.
 const NO_COLUMN: i64 = -1;
+
+/// The locking clause of a query that locks no row.
+const NO_LOCKING: &str = "";
 
 /// A fence around SQL tables, which checks the token inside your own transactions. A row stores the token.
 ///
@@ -93,14 +97,17 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     ///
     /// The token may or may not have been recorded. Entering again is safe.
     pub async fn enter(pool: &Pool<DB>, mut row: TokenRow<DB>, lease: &Lease) -> Result<Self> {
-        let mut holder = Holder::of(lease);
-        match &mut row.key {
-            Key::Name(name) => (*name, holder) = Holder::in_record(lease, name.as_str()),
-            Key::Column(..) if holder.slot.is_some() => {
+        let holder = match &mut row.key {
+            Key::Name(name) => {
+                let (record_name, holder) = Holder::in_record(lease, name.as_str());
+                *name = record_name;
+                holder
+            }
+            Key::Column(..) if lease.slot().is_some() => {
                 return Err(Error::Unsupported("a semaphore needs a token for each slot: use a fence table".into()));
             }
-            Key::Column(..) => {}
-        }
+            Key::Column(..) => Holder::of(lease),
+        };
         Self { pool: pool.clone(), row, holder }.entered().await
     }
 
@@ -118,7 +125,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     /// This method is cancel safe.
     pub async fn read(&self) -> Result<Transaction<'static, DB>> {
         let mut transaction = self.pool.begin_with(DB::DIALECT.begin_snapshot).await.map_err(Error::store)?;
-        self.check(&mut transaction, "").await?;
+        self.check(&mut transaction, NO_LOCKING).await?;
         Ok(transaction)
     }
 
@@ -134,27 +141,30 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     ///
     /// Dropping the future drops the transaction, which sqlx rolls back when it next uses the connection.
     pub async fn write<'c>(&self, mut transaction: Transaction<'c, DB>) -> Result<Transaction<'c, DB>> {
-        let result = async {
-            self.holder.check_may_write()?;
-            if DB::DIALECT.ignores_unchanged_rows {
-                let text = format!(
-                    "UPDATE {} SET token = token - 1 WHERE {} AND token = $2",
-                    self.row.table,
-                    self.row.condition()
-                );
-                let (text, arguments) = self.row.bind(text, Some(self.holder.token.as_i64()))?;
-                DB::change(&mut transaction, text, arguments).await.map_err(Error::store)?;
-            }
-            let (text, arguments) = self.update()?;
-            let changed = DB::change(&mut transaction, text, arguments).await;
-            self.check_updated(&mut transaction, changed).await
-        };
-        if let Err(error) = result.await {
+        if let Err(error) = self.admit_writer(&mut transaction).await {
             // A dropped transaction on the caller's own connection would keep its locks, and block the next holder.
             let _ = transaction.rollback().await;
             return Err(error);
         }
         Ok(transaction)
+    }
+
+    /// Checks and records the token in the caller's transaction, which locks the row.
+    async fn admit_writer(&self, connection: &mut DB::Connection) -> Result<()> {
+        self.holder.check_may_write()?;
+        if DB::DIALECT.ignores_unchanged_rows {
+            // Change the row, so that a cluster detects a conflict. The next statement restores the token.
+            let text = format!(
+                "UPDATE {} SET token = token - 1 WHERE {} AND token = $2",
+                self.row.table,
+                self.row.condition()
+            );
+            let (text, arguments) = self.row.bind(text, Some(self.holder.token.as_i64()))?;
+            DB::change(connection, text, arguments).await.map_err(Error::store)?;
+        }
+        let (text, arguments) = self.update()?;
+        let changed = DB::change(connection, text, arguments).await;
+        self.check_updated(connection, changed).await
     }
 
     async fn entered(mut self) -> Result<Self> {
@@ -173,10 +183,11 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         let found = match self.row.key {
             Key::Name(_) => {
                 let found = self.select_or_insert(connection).await?;
-                self.row.has_written = found.iter().any(|row| DB::integer(row, "written") != Some(Some(NO_COLUMN)));
+                self.row.has_written =
+                    found.iter().any(|row| Integer::read::<DB>(row, "written") != Integer::Value(NO_COLUMN));
                 found
             }
-            Key::Column(..) => self.select(connection, self.row.columns(), "").await?,
+            Key::Column(..) => self.select(connection, self.row.columns(), NO_LOCKING).await?,
         };
         let record = self.parse(&found)?;
         if self.holder.is_reader && !self.row.has_written {
@@ -187,11 +198,13 @@ impl<DB: SqlDatabase> SqlFence<DB> {
             )));
         }
         record.check(self.holder)?;
+
         let (text, arguments) = self.update()?;
         let changed = DB::update_durably(connection, text, arguments).await;
         self.check_updated(connection, changed).await?;
         if DB::DIALECT.clamps_integers {
-            let record = self.parse(&self.select(connection, self.row.columns(), "").await?)?;
+            // A column that is too narrow may have stored a lower number than the token.
+            let record = self.read_record(connection, NO_LOCKING).await?;
             let stored = if self.holder.is_reader { record.token } else { record.token.min(record.written) };
             if stored < Some(self.holder.token) {
                 return Err(Error::InvalidRecord(format!("the tokens of the table {} must be BIGINT", self.row.table)));
@@ -209,34 +222,36 @@ impl<DB: SqlDatabase> SqlFence<DB> {
             self.row.table,
             DB::DIALECT.integer,
         );
-        let found = self.select(connection, columns, "").await?;
+        let found = self.select(connection, columns, NO_LOCKING).await?;
         if !found.is_empty() {
             return Ok(found);
         }
         let text = format!("INSERT INTO {} (name, token) VALUES ($1, 0) {}", self.row.table, DB::DIALECT.on_conflict);
         let (text, arguments) = self.row.bind(text, None)?;
         DB::change(connection, text, arguments).await.map_err(Error::store)?;
-        self.select(connection, columns, "").await
+        self.select(connection, columns, NO_LOCKING).await
     }
 
     /// Returns the statement that checks and records the token. A null `token` means 0, and a null `written` equals
     /// `token`.
     fn update(&self) -> Result<(String, DB::Arguments)> {
-        let (changes, limit) = match (self.holder.is_reader, self.row.has_written) {
-            (true, _) => (
-                // MySQL assigns from left to right.
-                "written = COALESCE(written, token, 0), token = CASE WHEN token > $2 THEN token ELSE $2 END",
-                "written, token",
-            ),
-            (false, true) => ("token = $2, written = $2", "token"),
-            (false, false) => ("token = $2", "token"),
+        let changes = if self.holder.is_reader {
+            // MySQL assigns from left to right.
+            "written = COALESCE(written, token, 0), token = CASE WHEN token > $2 THEN token ELSE $2 END"
+        } else if self.row.has_written {
+            "token = $2, written = $2"
+        } else {
+            "token = $2"
         };
-        let (table, condition) = (self.row.table, self.row.condition());
+        // Only a later writer makes a reader stale.
+        let limit = if self.holder.is_reader { "written, token" } else { "token" };
+        let table = self.row.table;
+        let condition = self.row.condition();
         let text = format!("UPDATE {table} SET {changes} WHERE {condition} AND COALESCE({limit}, 0) <= $2");
         self.row.bind(text, Some(self.holder.token.as_i64()))
     }
 
-    /// Finds out why the [`update`](Self::update) has not changed exactly one row, if so.
+    /// Checks that the [`update`](Self::update) has changed exactly one row, and otherwise determines the reason.
     async fn check_updated(&self, connection: &mut DB::Connection, changed: sqlx::Result<u64>) -> Result<()> {
         if changed.map_err(Error::store)? == 1 {
             return Ok(());
@@ -249,40 +264,51 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     }
 
     async fn check(&self, connection: &mut DB::Connection, locking: &str) -> Result<()> {
-        self.parse(&self.select(connection, self.row.columns(), locking).await?)?.check(self.holder)
+        self.read_record(connection, locking).await?.check(self.holder)
+    }
+
+    async fn read_record(&self, connection: &mut DB::Connection, locking: &str) -> Result<Record> {
+        let found = self.select(connection, self.row.columns(), locking).await?;
+        self.parse(&found)
     }
 
     async fn select(&self, connection: &mut DB::Connection, columns: &str, locking: &str) -> Result<Vec<DB::Row>> {
-        let (table, condition) = (self.row.table, self.row.condition());
+        let table = self.row.table;
+        let condition = self.row.condition();
         let text = DB::on_primary(format!("SELECT {columns} FROM {table} WHERE {condition} LIMIT 2{locking}"));
         let (text, arguments) = self.row.bind(text, None)?;
         let found = DB::select(connection, text, arguments).await.map_err(Error::store)?;
-        if found.iter().any(|row| DB::integer(row, "is_standby") == Some(Some(1))) {
+        if found.iter().any(|row| Integer::read::<DB>(row, "is_standby") == Integer::Value(1)) {
             return Err(Error::store("the query reached a standby, whose data may be stale; connect to the primary"));
         }
         Ok(found)
     }
 
     fn parse(&self, found: &[DB::Row]) -> Result<Record> {
-        let (table, key) = (self.row.table, self.row.key_column());
+        let table = self.row.table;
+        let key = self.row.key_column();
         let [row] = found else {
             let count = if found.is_empty() { "no row" } else { "more than one row" };
             let needs_type = DB::NAME == "MySQL" && matches!(self.row.key, Key::Name(_));
             let hint = if needs_type { "; the column must be a VARBINARY(512) PRIMARY KEY" } else { "" };
             return Err(Error::InvalidRecord(format!("{count} of the table {table} has the fence's {key}{hint}")));
         };
-        let parse = |column: &str, if_null: Option<FencingToken>| {
-            let token = match DB::integer(row, column) {
-                Some(Some(number)) => u64::try_from(number).ok().and_then(token_or_zero),
-                Some(None) => Some(if_null),
-                None => None,
-            };
-            token
-                .ok_or_else(|| Error::not_a_token(format_args!("the column {table}.{column}, which must be a BIGINT,")))
-        };
-        let token = parse("token", None)?;
-        let written = if self.row.has_written { parse("written", token)? } else { token };
+        let token = self.parse_column(row, "token", None)?;
+        let written = if self.row.has_written { self.parse_column(row, "written", token)? } else { token };
         Ok(Record { token, written, ..Record::default() })
+    }
+
+    fn parse_column(&self, row: &DB::Row, column: &str, if_null: Option<FencingToken>) -> Result<Option<FencingToken>> {
+        let table = self.row.table;
+        let invalid = || Error::not_a_token(format_args!("the column {table}.{column}, which must be a BIGINT,"));
+        match Integer::read::<DB>(row, column) {
+            Integer::Value(number) => {
+                let unsigned = u64::try_from(number).map_err(|_| invalid())?;
+                token_or_zero(unsigned).map_err(|_| invalid())
+            }
+            Integer::Null => Ok(if_null),
+            Integer::Invalid => Err(invalid()),
+        }
     }
 }
 
@@ -294,6 +320,6 @@ impl<DB: SqlDatabase> Clone for SqlFence<DB> {
 
 fn is_serialization_failure(error: &Error) -> bool {
     let Error::Store(error) = error else { return false };
-    let code = error.downcast_ref().and_then(sqlx::Error::as_database_error).and_then(|error| error.code());
-    code.is_some_and(|code| code == SERIALIZATION_FAILURE)
+    let Some(sqlx::Error::Database(error)) = error.downcast_ref() else { return false };
+    error.code().is_some_and(|code| code == SERIALIZATION_FAILURE)
 }

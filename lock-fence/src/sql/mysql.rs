@@ -6,7 +6,7 @@ use sqlx::{AssertSqlSafe, Executor, MySql, MySqlConnection, Row, query_with};
 use super::dialect::Dialect;
 use crate::error::{Error, Result};
 
-/// MariaDB 12 has words as the values of the flag.
+/// Tests whether the server is read-only. In MariaDB 12, `read_only` is a word instead of a number.
 const IS_READ_ONLY: &str = "(CAST(@@global.read_only AS BINARY) NOT IN ('0', 'OFF') OR @@innodb_read_only)";
 
 pub(super) const DIALECT: Dialect = Dialect {
@@ -28,14 +28,15 @@ pub(super) fn on_primary(query: String) -> String {
 }
 
 pub(super) async fn prepare(connection: &mut PoolConnection<MySql>, table: &str) -> Result<()> {
-    let (commits, is_read_only, definition) = describe(connection, table).await.map_err(Error::store)?;
+    let Description { has_autocommit, is_read_only, definition } =
+        describe(connection, table).await.map_err(Error::store)?;
     if is_read_only {
         return Err(Error::store("the server is read-only; connect to the primary"));
     }
     if ["MyISAM", "Aria", "MEMORY"].iter().any(|engine| definition.contains(&format!("\n) ENGINE={engine}"))) {
         return Err(Error::Unsupported(format!("the table {table} has no transactions; use ENGINE=InnoDB")));
     }
-    if !commits {
+    if !has_autocommit {
         // The application must not get the connection back with another setting.
         connection.close_on_drop();
         connection.execute("SET autocommit = 1").await.map_err(Error::store)?;
@@ -43,12 +44,23 @@ pub(super) async fn prepare(connection: &mut PoolConnection<MySql>, table: &str)
     Ok(())
 }
 
-async fn describe(connection: &mut MySqlConnection, table: &str) -> sqlx::Result<(bool, bool, String)> {
+struct Description {
+    has_autocommit: bool,
+    is_read_only: bool,
+    /// The table's `CREATE TABLE` statement.
+    definition: String,
+}
+
+async fn describe(connection: &mut MySqlConnection, table: &str) -> sqlx::Result<Description> {
     let text = format!("SELECT @@autocommit = 1, {IS_READ_ONLY}; SHOW CREATE TABLE {table}");
-    let [flags, table] = &connection.fetch_all(AssertSqlSafe(text)).await?[..] else {
+    let [flags, create_table] = &connection.fetch_all(AssertSqlSafe(text)).await?[..] else {
         return Err(sqlx::Error::RowNotFound);
     };
-    Ok((flags.try_get(0)?, flags.try_get(1)?, String::from_utf8_lossy(table.try_get_unchecked(1)?).into()))
+    let has_autocommit = flags.try_get(0)?;
+    let is_read_only = flags.try_get(1)?;
+    // `SHOW CREATE TABLE` returns the table's name, and then its definition.
+    let definition = String::from_utf8_lossy(create_table.try_get_unchecked(1)?).into();
+    Ok(Description { has_autocommit, is_read_only, definition })
 }
 
 /// A session cannot change the durability of its commits. sqlx counts the matched rows, even if they are unchanged.

@@ -14,7 +14,7 @@ pub(super) fn on_primary(query: String) -> String {
     format!("WITH found AS ({query}) SELECT *, pg_is_in_recovery()::int AS is_standby FROM found FOR SHARE")
 }
 
-/// The setting lasts until the statement has committed.
+/// Turns `synchronous_commit` on until the statement has committed, unless it has the stronger value `remote_apply`.
 pub(super) async fn update_durably(connection: &mut PgConnection, text: String, arguments: PgArguments) -> Result<u64> {
     let text = format!(
         "{text} RETURNING CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' \

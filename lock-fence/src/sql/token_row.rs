@@ -87,21 +87,51 @@ impl<DB: SqlDatabase> TokenRow<DB> {
 
     /// Returns a statement and its arguments. In `text`, the key is `$1` and the token `$2`.
     pub(super) fn bind(&self, mut text: String, token: Option<i64>) -> Result<(String, DB::Arguments)> {
-        let mut parameters = if token.is_some() { vec![None, token] } else { vec![None] };
-        if !DB::DIALECT.has_numbered_parameters {
-            // A `$` can also be inside an identifier.
-            let uses = text.match_indices('$').filter(|(at, _)| text[..*at].ends_with([' ', '(']));
-            parameters = uses.map(|(at, _)| token.filter(|_| text[at..].starts_with("$2"))).collect();
+        let parameters;
+        if DB::DIALECT.has_numbered_parameters {
+            parameters = match token {
+                Some(token) => vec![Parameter::Key, Parameter::Token(token)],
+                None => vec![Parameter::Key],
+            };
+        } else {
+            parameters = parameters_in_order_of_use(&text, token);
             text = text.replace("($1", "(?").replace(" $1", " ?").replace(" $2", " ?");
         }
+
         let mut arguments = DB::Arguments::default();
-        let result = parameters.into_iter().try_for_each(|token| match (token, &self.key) {
-            (Some(token), _) => DB::encode_integer(&mut arguments, token),
-            (None, Key::Name(name)) => DB::encode_text(&mut arguments, name),
-            (None, Key::Column(_, encode)) => encode(&mut arguments),
-        });
-        result.map(|()| (text, arguments)).map_err(Error::Store)
+        for parameter in parameters {
+            let encoded = match (parameter, &self.key) {
+                (Parameter::Token(token), _) => DB::encode_integer(&mut arguments, token),
+                (Parameter::Key, Key::Name(name)) => DB::encode_text(&mut arguments, name),
+                (Parameter::Key, Key::Column(_, encode)) => encode(&mut arguments),
+            };
+            encoded.map_err(Error::Store)?;
+        }
+        Ok((text, arguments))
     }
+}
+
+/// The value for a placeholder of a statement.
+enum Parameter {
+    Key,
+    Token(i64),
+}
+
+/// Returns one parameter for each use of `$1` or `$2` in `text`.
+fn parameters_in_order_of_use(text: &str, token: Option<i64>) -> Vec<Parameter> {
+    let mut parameters = Vec::new();
+    for (index, _) in text.match_indices('$') {
+        let (before, placeholder) = text.split_at(index);
+        // A `$` can also be inside an identifier.
+        if !before.ends_with([' ', '(']) {
+            continue;
+        }
+        match token {
+            Some(token) if placeholder.starts_with("$2") => parameters.push(Parameter::Token(token)),
+            _ => parameters.push(Parameter::Key),
+        }
+    }
+    parameters
 }
 
 impl<DB: SqlDatabase> Clone for TokenRow<DB> {

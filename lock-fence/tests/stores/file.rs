@@ -12,7 +12,8 @@ use crate::locks::{permit, reader, stale, writer};
 
 pub(crate) async fn the_token_is_where_other_programs_store_it() {
     let directory = tempfile::tempdir().unwrap();
-    let [path, token] = ["order.txt", "order.txt.token"].map(|name| directory.path().join(name));
+    let path = directory.path().join("order.txt");
+    let token = directory.path().join("order.txt.token");
     fs::write(&token, "00000000000000000007").unwrap();
     assert_eq!(stale(FileFence::enter(&path, &*writer(6).await).await), [6, 7]);
     assert_eq!(FileFence::enter(&path, &*writer(8).await).await.unwrap().read().await.unwrap(), None);
@@ -49,7 +50,9 @@ pub(crate) async fn other_data_in_the_token_file_is_kept() {
 
 pub(crate) async fn a_write_keeps_permissions_and_links_and_leaves_no_temporary_file() {
     let directory = tempfile::tempdir().unwrap();
-    let [path, link, leftover] = ["data", "link", "data.token.new"].map(|name| directory.path().join(name));
+    let path = directory.path().join("data");
+    let link = directory.path().join("link");
+    let leftover = directory.path().join("data.token.new");
     fs::write(&path, "old").unwrap();
     fs::set_permissions(&path, Permissions::from_mode(0o640)).unwrap();
     symlink("data", &link).unwrap();

@@ -11,7 +11,8 @@ pub(crate) fn connect(url: &str) -> Result<LockClient, Error> {
 async fn lease(token: u64, mode: Mode) -> Arc<Lease> {
     let locks = LockClient::builder(MemoryBackend::new()).token_offset(token - 1).build();
     let lock = locks.lock("resource");
-    let lease = if mode == Mode::Shared { lock.shared() } else { lock }.acquire().await.unwrap().lease();
+    let lock = if mode == Mode::Shared { lock.shared() } else { lock };
+    let lease = lock.acquire().await.unwrap().lease();
     assert_eq!(lease.token().as_u64(), token);
     lease
 }

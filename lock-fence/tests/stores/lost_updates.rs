@@ -22,11 +22,17 @@ enum Scenario {
     WriteAfterNextRead,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Fence {
+    On,
+    Off,
+}
+
 pub(crate) async fn updates_are_lost_only_without_the_fence(store: &Store) {
     let locks = format!("file:{}/locks", store.directory.path().display());
     for scenario in [Scenario::PausedHolder, Scenario::DelayedWrite, Scenario::WriteAfterNextRead] {
-        assert_eq!(lost_updates(store, &locks, scenario, false).await, 1, "{scenario:?} without the fence");
-        assert_eq!(lost_updates(store, &locks, scenario, true).await, 0, "{scenario:?} with the fence");
+        assert_eq!(lost_updates(store, &locks, scenario, Fence::Off).await, 1, "{scenario:?} without the fence");
+        assert_eq!(lost_updates(store, &locks, scenario, Fence::On).await, 0, "{scenario:?} with the fence");
     }
 }
 
@@ -34,12 +40,13 @@ pub(crate) async fn no_update_is_lost_with_any_lock_backend(kind: Kind, stores: 
     let locks = Deployment::start(kind).await;
     for name in stores {
         let store = Store::start(name).await;
-        assert_eq!(lost_updates(&store, &locks.url(), Scenario::WriteAfterNextRead, true).await, 0, "{name}");
+        assert_eq!(lost_updates(&store, &locks.url(), Scenario::WriteAfterNextRead, Fence::On).await, 0, "{name}");
     }
 }
 
 /// Returns how many of the acknowledged increments the counter lacks.
-async fn lost_updates(store: &Store, locks: &str, scenario: Scenario, is_fenced: bool) -> usize {
+async fn lost_updates(store: &Store, locks: &str, scenario: Scenario, fence: Fence) -> usize {
+    let is_fenced = fence == Fence::On;
     let name = &lock_core::OwnerId::random().to_string();
     let counter = store.create(name, "0").await;
     let relay = match &store.server {
@@ -51,28 +58,30 @@ async fn lost_updates(store: &Store, locks: &str, scenario: Scenario, is_fenced:
     let ttl = if matches!(scenario, Scenario::PausedHolder) { SHORT_TTL } else { TTL };
     let mut first = Holder::start(&Settings { location, ..direct }, ttl).await;
 
-    let delay = relay.as_ref().filter(|_| matches!(scenario, Scenario::DelayedWrite));
-    if let Some(relay) = delay {
+    let delaying_relay = if matches!(scenario, Scenario::DelayedWrite) { relay.as_ref() } else { None };
+    if let Some(relay) = delaying_relay {
         relay.set(Direction::ToServer, Flow::Hold);
         first.start_write().await;
         soon(relay.until(|counts| counts.to_server.bytes > counts.to_server.delivered)).await;
     }
     match scenario {
         Scenario::PausedHolder => first.pause(),
-        _ => _ = connect(locks).unwrap().lock(name).force_release(None).await.unwrap(),
+        _ => {
+            connect(locks).unwrap().lock(name).force_release(None).await.unwrap();
+        }
     }
 
     let mut second = Holder::start(&direct, TTL).await;
     let results = if matches!(scenario, Scenario::WriteAfterNextRead) {
         [first.write().await, second.write().await]
     } else {
-        let second = second.write().await;
+        let second_result = second.write().await;
         first.resume();
-        match delay {
+        match delaying_relay {
             Some(relay) => relay.heal(),
             None => first.start_write().await,
         }
-        [first.result().await, second]
+        [first.result().await, second_result]
     };
 
     let stale = format!("stale fencing token {}: the resource has seen token {}", first.token, second.token);

@@ -44,7 +44,10 @@ impl Store {
     }
 
     pub(crate) fn location(&self) -> String {
-        self.server.as_ref().map_or_else(|| self.directory.path().display().to_string(), |it| it.address().to_string())
+        match &self.server {
+            Some(server) => server.address().to_string(),
+            None => self.directory.path().display().to_string(),
+        }
     }
 
     /// Creates a resource whose value predates any fence.
