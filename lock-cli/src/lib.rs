@@ -24,6 +24,9 @@ mod commands;
 mod config_file;
 mod config_hints;
 mod exit;
+#[cfg(feature = "_fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod holder;
 mod job;
 mod layout;

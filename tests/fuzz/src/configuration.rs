@@ -1,9 +1,7 @@
 //! URLs and configuration files. Nothing here opens a connection.
+use lock_cli::fuzzing::parse_file;
 use lock_config::LockConfig;
 use lock_core::{ErrorKind, LockUrl};
-use serde::Deserialize;
-
-use crate::config_file::parse_file;
 
 const SECRET: &str = "Zq7Xw9Kv";
 
@@ -48,9 +46,9 @@ pub(crate) fn check_file(text: &str) {
     let text = plant(text);
     for name in ["c", "c.json", "c.yaml"] {
         match parse_file(name, &text) {
-            Ok(file) => {
-                check_config(&LockConfig::deserialize(file.config).expect("it accepts every value"));
-                check_message(&file.warnings.concat());
+            Ok((config, warnings)) => {
+                check_config(&config);
+                check_message(&warnings.concat());
             }
             Err(message) => check_message(&message),
         }

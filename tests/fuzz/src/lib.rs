@@ -1,15 +1,5 @@
 //! Properties that the parsers keep for any input. Each target panics if its input violates one.
 
-// These are symbolic links to private modules of other crates. Unlike a `#[path]`, they survive `cargo package`.
-#[allow(dead_code, reason = "the format is not used")]
-mod config_file;
-#[allow(dead_code, reason = "only the parser's warnings are used")]
-mod config_hints;
-#[allow(dead_code, reason = "only the parser is used")]
-mod etcd_keys;
-#[allow(dead_code, reason = "only the parsers are used")]
-mod zookeeper_nodes;
-
 mod configuration;
 mod records;
 

@@ -4,13 +4,12 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::time::Duration;
 
-use lock_core::{Attempt, Backend, Claim, Holder, LockName};
+use lock_core::{Attempt, Backend, Claim, Holder, LockName, Mode};
+use lock_etcd::fuzzing as etcd;
 use lock_file::{FileBackend, FileConfig};
 use lock_redis::parts::StoredGrant;
+use lock_zookeeper::fuzzing as zookeeper;
 use sha2::{Digest, Sha256};
-
-use crate::etcd_keys::Keys;
-use crate::zookeeper_nodes as nodes;
 
 /// The generation under which a file record is stored.
 const GENERATION: u64 = 5;
@@ -30,19 +29,18 @@ pub(crate) fn check_server_record(input: &[u8]) {
     check_holder(&StoredGrant::new(input, None).holder(name()));
     let text = String::from_utf8_lossy(input);
     if let Ok(about) = text.parse() {
-        check_holder(&Holder::new(name(), nodes::owner(&text)).with_about(&about));
+        check_holder(&Holder::new(name(), zookeeper::owner(&text)).with_about(&about));
     }
-    let keys = Keys::new("lock/");
-    if let Some((name, owner)) = keys.parse(&text, 1) {
-        assert_eq!(keys.queue(&name) + owner, text);
+    if let Some((name, owner)) = etcd::parse_key("lock/", &text, 1) {
+        assert_eq!(etcd::queue_prefix("lock/", &name) + owner, text);
     }
-    if let Some(name) = nodes::lock_name(&text) {
-        assert_eq!(nodes::lock_path("", &name), format!("/{text}"));
+    if let Some(name) = zookeeper::lock_name(&text) {
+        assert_eq!(zookeeper::lock_path("", &name), format!("/{text}"));
     }
     let children: Vec<String> = text.split(' ').map(str::to_owned).collect();
-    let (ordered, overflowed) = nodes::by_sequence(children.clone());
-    assert_eq!(nodes::conflicting(&children, lock_core::Mode::Exclusive).count(), ordered.len() + overflowed.len());
-    assert!(ordered.iter().all(|node| nodes::owner(node).len() < node.len()));
+    let (ordered, overflowed) = zookeeper::by_sequence(children.clone());
+    assert_eq!(zookeeper::conflicting(&children, Mode::Exclusive).count(), ordered.len() + overflowed.len());
+    assert!(ordered.iter().all(|node| zookeeper::owner(node).len() < node.len()));
 }
 
 /// Stores `body` with a valid checksum, and uses its lock. A call may fail, but must not reuse a fencing token.

@@ -1,1 +1,0 @@
-../../../lock-cli/src/config_file.rs

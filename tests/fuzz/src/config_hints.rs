@@ -1,1 +1,0 @@
-../../../lock-cli/src/config_hints.rs

@@ -1,1 +1,0 @@
-../../../lock-etcd/src/keys.rs

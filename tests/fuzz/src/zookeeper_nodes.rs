@@ -1,1 +1,0 @@
-../../../lock-zookeeper/src/protocol/znode_names.rs
