@@ -2,7 +2,7 @@
 //!
 //! The rest of the file belongs to an application, which may have a `url` or a `ttl` of its own. So a field is reported
 //! only if the lock configuration does not set it, or if its value can only be meant for locks.
-use lock_config::LockConfig;
+use lock_config::unstable::field_names;
 use lock_core::internal::{URL_LIMIT, excerpt, truncate};
 use serde_json::Value;
 
@@ -84,7 +84,7 @@ fn resembled_field(key: &str) -> Option<&'static str> {
         key if matches!(key.as_str(), "requirement" | "requirements") => "require".to_owned(),
         key => key,
     };
-    LockConfig::field_names().find(|field| {
+    field_names().find(|field| {
         // One more letter makes another word of a short name, such as `labels`.
         let max_extra = usize::from(field.len() > 5);
         let field = fold(field);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::{DurationError, excerpt, parse_duration};
-use lock_core::{CredentialsProvider, Error, ErrorKind, FencingToken, Finding, LockClientBuilder, LockUrl, Result};
+use lock_core::{CredentialsProvider, Error, ErrorKind, FencingToken, LockClientBuilder, LockUrl, Result};
 use serde_core::{Deserialize, Deserializer};
 
 use crate::requirement::Requirement;
@@ -60,7 +60,7 @@ pub(crate) struct Fields {
     namespace: Option<String>,
     ttl: Option<Duration>,
     wait: Option<Duration>,
-    takeover_delay: Option<Duration>,
+    pub(crate) takeover_delay: Option<Duration>,
     op_timeout: Option<Duration>,
     connect_timeout: Option<Duration>,
     label: Option<String>,
@@ -75,7 +75,7 @@ impl LockConfig {
     ///
     /// Returns [`ErrorKind::InvalidConfig`] if the URL or another field could not be parsed.
     pub fn url(&self) -> Result<&LockUrl> {
-        self.0.as_ref().map(|fields| &fields.url).map_err(Clone::clone)
+        Ok(&self.fields()?.url)
     }
 
     /// Authenticates with short-lived credentials, such as IAM tokens, in place of a password.
@@ -104,43 +104,18 @@ impl LockConfig {
         Self(self.0.map(|fields| Fields { migrate_to: fields.migrate_to.map(authenticate), ..fields }))
     }
 
-    /// Overrides the field `takeover_delay`, for lockctl.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_takeover_delay(self, delay: Duration) -> Self {
-        Self(self.0.map(|fields| Fields { takeover_delay: Some(delay), ..fields }))
+    /// Returns the fields, or the error of parsing them.
+    pub(crate) fn fields(&self) -> Result<&Fields> {
+        self.0.as_ref().map_err(Clone::clone)
     }
 
-    /// Returns the URL of the service, followed by `migrate_to` and `namespace` if they are set. Secrets are masked.
-    #[doc(hidden)]
-    pub fn address(&self) -> Result<String> {
-        let fields = self.0.as_ref().map_err(Clone::clone)?;
-        let target = fields.migrate_to.as_ref().map(|url| format!(" migrating to {url:#}"));
-        let namespace = fields.namespace.as_ref().map(|name| format!(" in namespace {}", excerpt(name)));
-        Ok(format!("{:#}{}{}", fields.url, target.unwrap_or_default(), namespace.unwrap_or_default()))
+    /// Returns the fields, unless they could not be parsed.
+    pub(crate) fn fields_mut(&mut self) -> Option<&mut Fields> {
+        self.0.as_mut().ok()
     }
 
-    /// Returns whether the field `require` has an entry.
-    #[doc(hidden)]
-    pub fn has_requirements(&self) -> bool {
-        self.0.as_ref().is_ok_and(|fields| !fields.require.is_empty())
-    }
-
-    /// Returns a finding for each requirement that the preflight's `findings` contradict or put in doubt.
-    #[doc(hidden)]
-    pub fn check_requirements(&self, findings: &[Finding]) -> Vec<Finding> {
-        let requirements = self.0.iter().flat_map(|fields| &fields.require);
-        requirements.flat_map(|needed| findings.iter().filter_map(|finding| needed.check(finding))).collect()
-    }
-
-    /// Returns the names of a configuration's fields.
-    #[doc(hidden)]
-    pub fn field_names() -> impl Iterator<Item = &'static str> {
-        FIELDS.split(", ")
-    }
-
-    #[doc(hidden)]
-    pub fn urls_mut(&mut self) -> impl Iterator<Item = &mut LockUrl> {
+    /// Returns `url` and then `migrate_to`, unless the fields could not be parsed.
+    pub(crate) fn urls_mut(&mut self) -> impl Iterator<Item = &mut LockUrl> {
         self.0.iter_mut().flat_map(|fields| [&mut fields.url].into_iter().chain(&mut fields.migrate_to))
     }
 
@@ -165,6 +140,18 @@ impl Fields {
             token_offset: 0,
             require: Vec::new(),
         }
+    }
+
+    /// Returns the URL of the service, followed by `migrate_to` and `namespace` if they are set. Secrets are masked.
+    pub(crate) fn address(&self) -> String {
+        let mut address = format!("{:#}", self.url);
+        if let Some(target) = &self.migrate_to {
+            address += &format!(" migrating to {target:#}");
+        }
+        if let Some(namespace) = &self.namespace {
+            address += &format!(" in namespace {}", excerpt(namespace));
+        }
+        address
     }
 
     /// Applies the settings of the client, except for the token offset.
@@ -249,6 +236,11 @@ impl<'de> Deserialize<'de> for LockConfig {
 const FIELDS: &str = "url, namespace, ttl, wait, op_timeout, connect_timeout, label, password_file, token_offset, \
                       require, migrate_to, takeover_delay";
 
+/// Returns the names of a configuration's fields.
+pub fn field_names() -> impl Iterator<Item = &'static str> {
+    FIELDS.split(", ")
+}
+
 fn read(table: Vec<(String, Value)>) -> Result<Fields> {
     let url = match table.iter().find(|(field, _)| field == "url") {
         Some((_, Value::Text(url))) => parse_url(url)?,
@@ -267,7 +259,7 @@ fn read(table: Vec<(String, Value)>) -> Result<Fields> {
         }
         match (field.as_str(), &value) {
             ("url", _) => {}
-            (_, Value::Nothing) if LockConfig::field_names().any(|known| known == field) => {}
+            (_, Value::Nothing) if field_names().any(|known| known == field) => {}
             ("namespace", Value::Text(namespace)) => fields.namespace = Some(namespace.clone()),
             ("namespace", _) => return Err(wrong("namespace", &value, "a string in quotation marks")),
             ("ttl", _) => fields.ttl = Some(duration("ttl", &value)?),

@@ -40,11 +40,13 @@ mod builtin;
 mod config;
 mod equivalent;
 mod memory;
+mod preflight;
 mod properties;
 mod requirement;
 mod scheme;
 mod schemes;
 mod setup;
+pub mod unstable;
 mod url;
 mod value;
 
@@ -52,5 +54,3 @@ pub use config::LockConfig;
 pub use properties::SchemeProperties;
 pub use scheme::Scheme;
 pub use schemes::{Schemes, connect, connect_blocking};
-#[doc(hidden)]
-pub use setup::Setup;

@@ -1,17 +1,14 @@
 use std::time::Duration;
 
-use lock_core::internal::{URL_LIMIT, block_on, excerpt, truncate};
-use lock_core::migration::{Migration, check_history, discard};
-use lock_core::{
-    Backend, Capabilities, Error, ErrorKind, Finding, Level, LockClient, LockClientBuilder, LockName, LockUrl, Result,
-};
+use lock_core::internal::{block_on, excerpt};
+use lock_core::migration::Migration;
+use lock_core::{Backend, Capabilities, Error, ErrorKind, LockClient, LockClientBuilder, LockUrl, Result};
 
 use crate::builtin::{self, Description};
 use crate::config::{Fields, invalid};
 use crate::equivalent::with_equivalent;
-use crate::requirement::{Exclusion, Requirement};
-use crate::setup::{self, Setup};
-use crate::{LockConfig, Scheme, SchemeProperties};
+use crate::requirement::Requirement;
+use crate::{LockConfig, Scheme, SchemeProperties, preflight, setup};
 
 /// A registry of URL schemes, each of which selects a backend.
 ///
@@ -93,8 +90,7 @@ impl Schemes {
 
     /// Returns the properties of the service in `config`, and then those of a migration's new service. Its URLs are
     /// displayed accordingly from now on.
-    #[doc(hidden)]
-    pub fn describe(&self, config: &mut LockConfig) -> Vec<SchemeProperties> {
+    pub(crate) fn describe(&self, config: &mut LockConfig) -> Vec<SchemeProperties> {
         let describe = |url: &mut LockUrl| {
             let declared = self.scheme_of(url).ok().and_then(|scheme| scheme.properties);
             let properties = declared.unwrap_or_else(|| Description::find(url.scheme()).unwrap_or_default().properties);
@@ -104,46 +100,8 @@ impl Schemes {
         config.urls_mut().map(describe).collect()
     }
 
-    /// Returns the setups that meet all `requirements`, for lockctl.
-    #[doc(hidden)]
-    pub fn setups(&self, requirements: &[&str]) -> Result<Vec<Setup>> {
-        let parse = |text: &&str| text.parse().map_err(|why: String| Error::new(ErrorKind::InvalidConfig, why));
-        let requirements: Vec<Requirement> = requirements.iter().map(parse).collect::<Result<_>>()?;
-        let mut setups = Vec::from_iter(self.iter().flat_map(|scheme| setup::meeting(scheme, &requirements)));
-        setups.sort_by_key(|setup| setup.needs_takeover_delay);
-        Ok(setups)
-    }
-
-    /// Returns the requirements about faults that a backend meets, for lockctl.
-    #[doc(hidden)]
-    pub fn faults_survived_by(backend: &Capabilities) -> Vec<String> {
-        let faults = Exclusion::FAULTS.into_iter().map(Requirement::Exclusion);
-        faults.filter(|fault| fault.is_met_by(backend)).map(|fault| fault.to_string()).collect()
-    }
-
-    /// Opens the migration that `config` describes, for lockctl. Returns `None` if it has no `migrate_to`.
-    #[doc(hidden)]
-    pub fn migration(&self, config: &LockConfig) -> Result<Option<Migration>> {
-        let fields = config.clone().into_fields()?;
-        let services = self.migration_services(&fields)?;
-        services.map(|(services, kinds)| Migration::new(services, &kinds, fields.token_offset)).transpose()
-    }
-
-    /// Compares a `config` without `migrate_to` with the records of migrations on its service, for lockctl.
-    #[doc(hidden)]
-    pub async fn check_history(&self, config: &LockConfig, locks: &LockClient) -> Result<Option<Finding>> {
-        let fields = config.clone().into_fields()?;
-        Ok(check_history(locks, self.scheme_of(&fields.url)?.name(), fields.token_offset).await)
-    }
-
-    /// Deletes the record of a migration from the service of a `config` without `migrate_to`, for lockctl.
-    #[doc(hidden)]
-    pub async fn discard(config: &LockConfig, locks: LockClient, record: &LockName) -> Result<bool> {
-        discard(&[locks], config.clone().into_fields()?.token_offset, record).await
-    }
-
     /// Returns builders for the old and the new service, and a name for their kinds that does not depend on aliases.
-    fn migration_services(&self, fields: &Fields) -> Result<Option<([LockClientBuilder; 2], String)>> {
+    pub(crate) fn migration_services(&self, fields: &Fields) -> Result<Option<([LockClientBuilder; 2], String)>> {
         let Some(target) = &fields.migrate_to else { return Ok(None) };
         if *target == fields.url {
             return Err(invalid(
@@ -164,7 +122,7 @@ impl Schemes {
         Ok(client)
     }
 
-    fn scheme_of(&self, url: &LockUrl) -> Result<&Scheme> {
+    pub(crate) fn scheme_of(&self, url: &LockUrl) -> Result<&Scheme> {
         // A scheme that a program has added takes precedence over an alias of another one.
         let by_name = self.iter().find(|scheme| scheme.name() == url.scheme() && !scheme.is_weak);
         let mut by_alias = self.iter().filter(|scheme| scheme.names().any(|name| name == url.scheme()));
@@ -250,36 +208,8 @@ impl Schemes {
         let mut config = config.into();
         self.describe(&mut config);
         let locks = settings(self.builder(&config)?).build();
-        Self::check(&config, &locks, Duration::ZERO, |_, _| ()).await?;
+        preflight::check(&config, &locks, Duration::ZERO, |_, _| ()).await?;
         Ok(locks)
-    }
-
-    /// Runs the check of [`connect`](Self::connect) on a client that was built from `config`. Returns the warnings. For
-    /// the other arguments, see [`LockClient::check_with_retries`].
-    #[doc(hidden)]
-    pub async fn check(
-        config: &LockConfig,
-        locks: &LockClient,
-        wait: Duration,
-        on_failure: impl FnMut(&Error, Duration),
-    ) -> Result<Vec<Finding>> {
-        let url = truncate(&config.address()?, URL_LIMIT);
-        let mut findings = locks.check_with_retries(wait, on_failure).await.map_err(|error| error.in_context(&url))?;
-        let unmet = config.check_requirements(&findings);
-        if let Some(error) = unmet.iter().cloned().find_map(Finding::into_error) {
-            return Err(error.in_context(&url));
-        }
-        findings.extend(unmet);
-        findings.retain(|finding| finding.level == Level::Warning);
-        for finding in &findings {
-            let (check, found) = (finding.check, finding.found.as_str());
-            let (consequence, remedy) = (finding.consequence.as_str(), finding.remedy.as_str());
-            tracing::event!(
-                name: "lock.finding", tracing::Level::WARN, event = "lock.finding", %url, check, found, consequence,
-                remedy, "preflight check reported a warning"
-            );
-        }
-        Ok(findings)
     }
 }
 

@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use lock_config::{LockConfig, Schemes};
+use lock_config::{LockConfig, Schemes, unstable};
 use lock_conformance::{Need, Service, Suite};
 use lock_core::{Backend, Result};
 use lock_lab::{Data, Extra, REDIS_DURABLE, ServerError};
@@ -45,7 +45,7 @@ async fn start(subject: Subject<Arc<dyn Backend>>, new: Kind, is_switched: bool)
     let config = |[old, new]: [String; 2]| json!({ "url": old, "migrate_to": new }).to_string();
     let direct = config(services.each_ref().map(Deployment::url));
     if is_switched {
-        let migration = Schemes::builtin().migration(&parse(&direct)).unwrap().unwrap();
+        let migration = unstable::open_migration(&Schemes::builtin(), &parse(&direct)).unwrap().unwrap();
         migration.switch(false, false).await.unwrap();
     }
     let linked = services.clone();

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use humantime::format_duration;
-use lock_config::{LockConfig, Scheme, Schemes};
+use lock_config::{LockConfig, Scheme, Schemes, unstable};
 use lock_core::internal::excerpt;
 use lock_core::{Capabilities, Order};
 use serde_json::{Value, json};
@@ -56,7 +56,7 @@ fn restart(backend: &Capabilities) -> String {
 
 /// Names the faults by their requirements.
 fn faults(backend: &Capabilities) -> String {
-    let met = Schemes::faults_survived_by(backend);
+    let met = unstable::faults_survived_by(backend);
     if met.is_empty() { "None.".to_owned() } else { met.join(", ") }
 }
 
@@ -122,7 +122,7 @@ fn describe(backend: &str, schemes: &Schemes) -> Result<(String, Capabilities), 
     if backend.contains(':') {
         let config = LockConfig::from(backend);
         let capabilities = schemes.builder(&config)?.capabilities();
-        return Ok((config.address()?, capabilities));
+        return Ok((unstable::address(&config)?, capabilities));
     }
     let scheme = schemes.iter().find(|scheme| scheme.name() == backend).ok_or_else(|| {
         let known = schemes.iter().map(Scheme::name).collect::<Vec<_>>().join(", ");

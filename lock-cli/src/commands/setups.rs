@@ -1,5 +1,6 @@
 //! `lockctl backends --require`: lists the setups that meet some requirements.
-use lock_config::{Schemes, Setup};
+use lock_config::Schemes;
+use lock_config::unstable::{self, Setup};
 use serde_json::{Value, json};
 
 use crate::exit::{Failure, Status, say};
@@ -8,7 +9,8 @@ use crate::output::{print, print_json, terminal_width};
 
 pub(crate) fn setups(requirements: &[String], schemes: &Schemes, as_json: bool) -> Result<Status, Failure> {
     let requirements = Vec::from_iter(requirements.iter().map(|text| text.trim()));
-    let setups = schemes.setups(&requirements).map_err(|error| Failure::new(Status::USAGE, error.to_string()))?;
+    let setups =
+        unstable::setups(schemes, &requirements).map_err(|error| Failure::new(Status::USAGE, error.to_string()))?;
     if as_json {
         print_json(&setups.iter().map(to_json).collect::<Value>())?;
     } else {

@@ -3,7 +3,7 @@ mod selection;
 
 use std::time::Duration;
 
-use lock_config::{LockConfig, SchemeProperties, Schemes};
+use lock_config::{LockConfig, SchemeProperties, Schemes, unstable};
 use lock_core::internal::printable;
 use lock_core::migration::Migration;
 use lock_core::{Capabilities, Error, Finding, LockClient, LockClientBuilder, LockName, LockUrl, Scope};
@@ -36,13 +36,14 @@ impl Service {
     /// The service that the options name, or the environment, or else this host.
     pub(crate) fn find(args: &ServiceArgs, schemes: &Schemes) -> Result<Self, Failure> {
         let mut service = Self::of(Selection::select(args)?);
-        service.properties = schemes.describe(&mut service.config);
+        service.properties = unstable::describe(schemes, &mut service.config);
         Ok(service)
     }
 
     /// Overrides the configuration's takeover delay, but not for a nested lockctl.
-    pub(crate) fn with_takeover_delay(self, delay: Duration) -> Self {
-        Self { config: self.config.with_takeover_delay(delay), ..self }
+    pub(crate) fn with_takeover_delay(mut self, delay: Duration) -> Self {
+        unstable::set_takeover_delay(&mut self.config, delay);
+        self
     }
 
     /// Returns the service at `url`, with this one's namespace.
@@ -79,7 +80,7 @@ impl Service {
     }
 
     /// Checks the service for a caller that acquires a lock next. If that reports the same errors, the check runs only
-    /// to print its warnings. For the other arguments, see [`Schemes::check`].
+    /// to print its warnings. For the other arguments, see [`unstable::check`].
     pub(crate) async fn check(
         &self,
         locks: &LockClient,
@@ -87,10 +88,10 @@ impl Service {
         on_failure: impl FnMut(&Error, Duration),
     ) -> Result<(), Failure> {
         let checks_on_acquire = matches!(self.properties[..], [only] if only.checks_on_acquire);
-        let warnings = if !checks_on_acquire || self.config.has_requirements() {
-            Schemes::check(&self.config, locks, wait, on_failure).await?
+        let warnings = if !checks_on_acquire || unstable::has_requirements(&self.config) {
+            unstable::check(&self.config, locks, wait, on_failure).await?
         } else if is_verbose() {
-            Schemes::check(&self.config, locks, Duration::ZERO, |_, _| ()).await.unwrap_or_default()
+            unstable::check(&self.config, locks, Duration::ZERO, |_, _| ()).await.unwrap_or_default()
         } else {
             Vec::new()
         };
@@ -102,7 +103,7 @@ impl Service {
 
     /// Returns the findings about the requirements that the preflight's `findings` contradict or put in doubt.
     pub(crate) fn check_requirements(&self, findings: &[Finding]) -> Vec<Finding> {
-        self.config.check_requirements(findings)
+        unstable::check_requirements(&self.config, findings)
     }
 
     /// A client without that check, which may need more rights than looking at a lock, and may create the place for
@@ -120,7 +121,7 @@ impl Service {
     /// Opens the migration that the configuration describes. It has to be closed.
     pub(crate) fn migration(&self, schemes: &Schemes) -> Result<Migration, Failure> {
         self.open(schemes)?;
-        schemes.migration(&self.config)?.ok_or_else(|| {
+        unstable::open_migration(schemes, &self.config)?.ok_or_else(|| {
             let message = "the configuration has no migrate_to; pass the file that has both url and migrate_to with \
                            --config, and without --url";
             Failure::new(Status::CONFIG, message)
@@ -129,8 +130,8 @@ impl Service {
 
     /// Compares the configuration with the records of other migrations. `locks` is from [`open`](Self::open).
     pub(crate) async fn check_history(&self, schemes: &Schemes, locks: &LockClient) -> Result<Vec<Finding>, Failure> {
-        let Some(migration) = schemes.migration(&self.config)? else {
-            return Ok(Vec::from_iter(schemes.check_history(&self.config, locks).await?));
+        let Some(migration) = unstable::open_migration(schemes, &self.config)? else {
+            return Ok(Vec::from_iter(unstable::check_history(schemes, &self.config, locks).await?));
         };
         let findings = migration.check_history().await.into_vec();
         migration.close(CLOSE_WITHIN).await;
@@ -140,9 +141,9 @@ impl Service {
     /// Deletes the record of a migration, and returns whether it existed.
     pub(crate) async fn discard(&self, schemes: &Schemes, record: &LockName) -> Result<bool, Failure> {
         let locks = self.open(schemes)?;
-        Ok(match schemes.migration(&self.config)? {
+        Ok(match unstable::open_migration(schemes, &self.config)? {
             Some(migration) => migration.discard(record).await?,
-            None => Schemes::discard(&self.config, locks, record).await?,
+            None => unstable::discard_migration(&self.config, locks, record).await?,
         })
     }
 
@@ -153,7 +154,7 @@ impl Service {
 
     /// The URL, with its secrets masked.
     pub(crate) fn address(&self) -> Result<String, Failure> {
-        Ok(self.config.address()?)
+        Ok(unstable::address(&self.config)?)
     }
 
     /// Warns if the file or directory for the locks does not exist. It may be a typing error.

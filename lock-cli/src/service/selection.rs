@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use lock_config::LockConfig;
+use lock_config::unstable::field_names;
 use lock_core::internal::{read_text, show_path};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -122,7 +123,7 @@ fn set_field(config: &mut Value, field: &str, value: &Value) {
 /// Returns the namespace of an overridden configuration, unless that is an application's file without lock settings.
 fn own_namespace(overridden: &Value) -> &Value {
     let namespace = &overridden["namespace"];
-    let is_field = |key: &String| LockConfig::field_names().any(|field| field == key);
+    let is_field = |key: &String| field_names().any(|field| field == key);
     let has_only_fields = overridden.as_object().is_some_and(|table| table.keys().all(is_field));
     if namespace.is_null() || has_only_fields || !overridden["url"].is_null() {
         return namespace;

@@ -90,7 +90,7 @@ async fn a_result_that_contradicts_a_requirement_is_noticed() {
 
 #[test]
 fn every_requirement_about_a_fault_is_checked() {
-    let refusal = schemes().setups(&["unknown"]).unwrap_err().to_string();
+    let refusal = lock_config::unstable::setups(&schemes(), &["unknown"]).unwrap_err().to_string();
     let (_, known) = refusal.split_once("expected one of ").unwrap();
     let mut unchecked = Vec::from_iter(known.split(", "));
     unchecked.retain(|name| name.starts_with("exclusion:") || name.starts_with("fencing:"));

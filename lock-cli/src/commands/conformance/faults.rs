@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_config::{LockConfig, Schemes};
+use lock_config::{LockConfig, Schemes, unstable};
 use lock_conformance::Network;
 use lock_core::{Backend, Host, LockName, Timeouts};
 use lock_net::Detour;
@@ -57,7 +57,7 @@ impl RelayedService {
         let mut config = self.config.clone();
         if let Some(servers) = &self.servers {
             let addresses = Vec::from_iter(servers.iter().map(|server| relays.address_for(*server)));
-            config.urls_mut().for_each(|url| url.set_hosts(&addresses));
+            unstable::urls_mut(&mut config).for_each(|url| url.set_hosts(&addresses));
         }
         let detour = relays.clone();
         let (builder, _) = Detour::apply(move |server| detour.address_for(server), || self.schemes.builder(config));

@@ -1,0 +1,61 @@
+//! Runs the preflight checks, and compares their findings with a configuration's requirements.
+use std::time::Duration;
+
+use lock_core::internal::{URL_LIMIT, truncate};
+use lock_core::{Error, Finding, Level, LockClient, Result};
+
+use crate::LockConfig;
+
+/// Runs the checks of [`Schemes::connect`](crate::Schemes::connect) on a client that was built from `config`. Logs and
+/// returns the warnings.
+///
+/// It retries a failed attempt for up to `wait`, and calls `on_failure` with the attempt's error and duration.
+///
+/// # Errors
+///
+/// See [`Schemes::connect`](crate::Schemes::connect).
+pub async fn check(
+    config: &LockConfig,
+    locks: &LockClient,
+    wait: Duration,
+    on_failure: impl FnMut(&Error, Duration),
+) -> Result<Vec<Finding>> {
+    let url = truncate(&config.fields()?.address(), URL_LIMIT);
+    let mut findings = locks.check_with_retries(wait, on_failure).await.map_err(|error| error.in_context(&url))?;
+    let unmet = check_requirements(config, &findings);
+    if let Some(error) = unmet.iter().cloned().find_map(Finding::into_error) {
+        return Err(error.in_context(&url));
+    }
+    findings.extend(unmet);
+    findings.retain(|finding| finding.level == Level::Warning);
+    for finding in &findings {
+        log_warning(&url, finding);
+    }
+    Ok(findings)
+}
+
+/// Returns a finding for each requirement of `config` that the preflight's `findings` contradict or put in doubt.
+pub fn check_requirements(config: &LockConfig, findings: &[Finding]) -> Vec<Finding> {
+    let Ok(fields) = config.fields() else { return Vec::new() };
+    let mut unmet = Vec::new();
+    for requirement in &fields.require {
+        unmet.extend(findings.iter().filter_map(|finding| requirement.check(finding)));
+    }
+    unmet
+}
+
+fn log_warning(url: &str, finding: &Finding) {
+    tracing::event!(
+        name: "lock.finding",
+        // Applications filter by this target, so it does not follow the module's name.
+        target: "lock_config::schemes",
+        tracing::Level::WARN,
+        event = "lock.finding",
+        %url,
+        check = finding.check,
+        found = finding.found.as_str(),
+        consequence = finding.consequence.as_str(),
+        remedy = finding.remedy.as_str(),
+        "preflight check reported a warning"
+    );
+}

@@ -1,0 +1,96 @@
+//! What lockctl needs beyond the stable API.
+//!
+//! **This module may change in any release.** The compatibility policy does not cover it, and `fencelock` does not
+//! re-export it. Applications and backends should not use it.
+use std::time::Duration;
+
+use lock_core::migration::{self, Migration};
+use lock_core::{Capabilities, Error, ErrorKind, Finding, LockClient, LockName, LockUrl, Result};
+
+pub use crate::config::field_names;
+pub use crate::preflight::{check, check_requirements};
+use crate::requirement::{Exclusion, Requirement};
+pub use crate::setup::Setup;
+use crate::{LockConfig, SchemeProperties, Schemes, setup};
+
+/// Returns the URL of the service, followed by `migrate_to` and `namespace` if they are set. Secrets are masked.
+///
+/// # Errors
+///
+/// See [`LockConfig::url`].
+pub fn address(config: &LockConfig) -> Result<String> {
+    Ok(config.fields()?.address())
+}
+
+/// Returns `url` and then `migrate_to`. A configuration that could not be parsed has neither.
+pub fn urls_mut(config: &mut LockConfig) -> impl Iterator<Item = &mut LockUrl> {
+    config.urls_mut()
+}
+
+/// Overrides the field `takeover_delay`.
+pub fn set_takeover_delay(config: &mut LockConfig, delay: Duration) {
+    if let Some(fields) = config.fields_mut() {
+        fields.takeover_delay = Some(delay);
+    }
+}
+
+/// Returns whether the field `require` has an entry.
+pub fn has_requirements(config: &LockConfig) -> bool {
+    config.fields().is_ok_and(|fields| !fields.require.is_empty())
+}
+
+/// Returns the properties of the service in `config`, and then those of a migration's new service. From now on, the
+/// URLs in `config` show a user as [`SchemeProperties::is_sql`] specifies.
+pub fn describe(schemes: &Schemes, config: &mut LockConfig) -> Vec<SchemeProperties> {
+    schemes.describe(config)
+}
+
+/// Returns the setups that meet all `requirements`. Those that need a takeover delay come last.
+///
+/// # Errors
+///
+/// Returns [`ErrorKind::InvalidConfig`] if a requirement is unknown.
+pub fn setups(schemes: &Schemes, requirements: &[&str]) -> Result<Vec<Setup>> {
+    let parse = |text: &&str| text.parse().map_err(|reason: String| Error::new(ErrorKind::InvalidConfig, reason));
+    let requirements: Vec<Requirement> = requirements.iter().map(parse).collect::<Result<_>>()?;
+    let mut setups = Vec::from_iter(schemes.iter().flat_map(|scheme| setup::meeting(scheme, &requirements)));
+    setups.sort_by_key(|setup| setup.needs_takeover_delay);
+    Ok(setups)
+}
+
+/// Returns the requirements about faults that a backend meets, such as `exclusion:restart`.
+pub fn faults_survived_by(backend: &Capabilities) -> Vec<String> {
+    let faults = Exclusion::FAULTS.into_iter().map(Requirement::Exclusion);
+    faults.filter(|fault| fault.is_met_by(backend)).map(|fault| fault.to_string()).collect()
+}
+
+/// Opens the migration that `config` describes. Returns `None` if it has no `migrate_to`.
+///
+/// # Errors
+///
+/// See [`Schemes::builder`].
+pub fn open_migration(schemes: &Schemes, config: &LockConfig) -> Result<Option<Migration>> {
+    let fields = config.fields()?;
+    let Some((services, kinds)) = schemes.migration_services(fields)? else { return Ok(None) };
+    Migration::new(services, &kinds, fields.token_offset).map(Some)
+}
+
+/// Compares a `config` without `migrate_to` with the records of migrations on its service.
+///
+/// # Errors
+///
+/// Returns [`ErrorKind::InvalidConfig`] if `config` could not be parsed or its scheme is unknown.
+pub async fn check_history(schemes: &Schemes, config: &LockConfig, locks: &LockClient) -> Result<Option<Finding>> {
+    let fields = config.fields()?;
+    let scheme = schemes.scheme_of(&fields.url)?;
+    Ok(migration::check_history(locks, scheme.name(), fields.token_offset).await)
+}
+
+/// Deletes the record of a migration from the service of a `config` without `migrate_to`. Returns whether it existed.
+///
+/// # Errors
+///
+/// Fails if `config` could not be parsed, the record may not be discarded, or a request fails.
+pub async fn discard_migration(config: &LockConfig, locks: LockClient, record: &LockName) -> Result<bool> {
+    migration::discard(&[locks], config.fields()?.token_offset, record).await
+}
