@@ -2,13 +2,11 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use lock_core::internal::{DurationError, excerpt, parse_duration};
-use lock_core::{CredentialsProvider, Error, ErrorKind, FencingToken, LockClientBuilder, LockUrl, Result};
+use lock_core::{CredentialsProvider, Error, LockUrl, Result};
 use serde_core::{Deserialize, Deserializer};
 
-use crate::requirement::Requirement;
+use crate::fields::{Fields, invalid, read};
 use crate::url::parse_url;
 use crate::value::Value;
 
@@ -53,21 +51,6 @@ use crate::value::Value;
 #[derive(Clone, Debug)]
 pub struct LockConfig(Result<Fields>);
 
-#[derive(Clone, Debug)]
-pub(crate) struct Fields {
-    pub(crate) url: LockUrl,
-    pub(crate) migrate_to: Option<LockUrl>,
-    namespace: Option<String>,
-    ttl: Option<Duration>,
-    wait: Option<Duration>,
-    pub(crate) takeover_delay: Option<Duration>,
-    op_timeout: Option<Duration>,
-    connect_timeout: Option<Duration>,
-    label: Option<String>,
-    pub(crate) token_offset: u64,
-    pub(crate) require: Vec<Requirement>,
-}
-
 impl LockConfig {
     /// Returns the URL of the service. Its `Display` output masks secrets.
     ///
@@ -93,15 +76,14 @@ impl LockConfig {
     /// ```
     #[must_use]
     pub fn with_credentials(self, provider: CredentialsProvider) -> Self {
-        Self(self.0.map(|fields| Fields { url: fields.url.with_credentials(provider), ..fields }))
+        Self(self.0.map(|fields| fields.with_credentials(provider)))
     }
 
     /// Like [`with_credentials`](Self::with_credentials), for the service that `migrate_to` names. It has no effect
     /// without that field.
     #[must_use]
     pub fn with_migration_credentials(self, provider: CredentialsProvider) -> Self {
-        let authenticate = |url: LockUrl| url.with_credentials(provider);
-        Self(self.0.map(|fields| Fields { migrate_to: fields.migrate_to.map(authenticate), ..fields }))
+        Self(self.0.map(|fields| fields.with_migration_credentials(provider)))
     }
 
     /// Returns the fields, or the error of parsing them.
@@ -121,65 +103,6 @@ impl LockConfig {
 
     pub(crate) fn into_fields(self) -> Result<Fields> {
         self.0
-    }
-}
-
-impl Fields {
-    fn at(url: LockUrl) -> Self {
-        let (ttl, wait, op_timeout, connect_timeout, label) = Default::default();
-        Self {
-            url,
-            migrate_to: None,
-            namespace: None,
-            ttl,
-            wait,
-            takeover_delay: None,
-            op_timeout,
-            connect_timeout,
-            label,
-            token_offset: 0,
-            require: Vec::new(),
-        }
-    }
-
-    /// Returns the URL of the service, followed by `migrate_to` and `namespace` if they are set. Secrets are masked.
-    pub(crate) fn address(&self) -> String {
-        let mut address = format!("{:#}", self.url);
-        if let Some(target) = &self.migrate_to {
-            address += &format!(" migrating to {target:#}");
-        }
-        if let Some(namespace) = &self.namespace {
-            address += &format!(" in namespace {}", excerpt(namespace));
-        }
-        address
-    }
-
-    /// Applies the settings of the client, except for the token offset.
-    pub(crate) fn apply(&self, mut client: LockClientBuilder) -> Result<LockClientBuilder> {
-        if let Some(namespace) = &self.namespace {
-            client = client.namespace(namespace).map_err(|error| invalid(error.to_string()))?;
-        }
-        if let Some(ttl) = self.ttl {
-            client = client.ttl(ttl);
-        }
-        if let Some(wait) = self.wait {
-            client = client.wait(wait);
-        }
-        if let Some(delay) = self.takeover_delay
-            && !delay.is_zero()
-        {
-            client = client.takeover_delay(delay).map_err(|error| invalid(error.to_string()))?;
-        }
-        if let Some(op_timeout) = self.op_timeout {
-            client = client.op_timeout(op_timeout);
-        }
-        if let Some(connect_timeout) = self.connect_timeout {
-            client = client.connect_timeout(connect_timeout);
-        }
-        if let Some(label) = &self.label {
-            client = client.label(label);
-        }
-        Ok(client)
     }
 }
 
@@ -230,109 +153,4 @@ impl<'de> Deserialize<'de> for LockConfig {
             )))),
         })
     }
-}
-
-/// The names of the fields, as errors list them.
-const FIELDS: &str = "url, namespace, ttl, wait, op_timeout, connect_timeout, label, password_file, token_offset, \
-                      require, migrate_to, takeover_delay";
-
-/// Returns the names of a configuration's fields.
-pub fn field_names() -> impl Iterator<Item = &'static str> {
-    FIELDS.split(", ")
-}
-
-fn read(table: Vec<(String, Value)>) -> Result<Fields> {
-    let url = match table.iter().find(|(field, _)| field == "url") {
-        Some((_, Value::Text(url))) => parse_url(url)?,
-        Some((_, Value::Nothing)) | None => {
-            return Err(invalid(
-                "missing field \"url\": expected the URL of the lock service, as in url = \"redis://localhost\"",
-            ));
-        }
-        Some((_, other)) => return Err(wrong("url", other, "a string, such as \"redis://localhost\"")),
-    };
-    let mut fields = Fields::at(url);
-    let mut seen = Vec::new();
-    for (field, value) in table {
-        if seen.contains(&field) {
-            return Err(invalid(format!("duplicate field \"{field}\"; remove one")));
-        }
-        match (field.as_str(), &value) {
-            ("url", _) => {}
-            (_, Value::Nothing) if field_names().any(|known| known == field) => {}
-            ("namespace", Value::Text(namespace)) => fields.namespace = Some(namespace.clone()),
-            ("namespace", _) => return Err(wrong("namespace", &value, "a string in quotation marks")),
-            ("ttl", _) => fields.ttl = Some(duration("ttl", &value)?),
-            ("wait", _) => fields.wait = Some(duration("wait", &value)?),
-            ("takeover_delay", _) => fields.takeover_delay = Some(duration("takeover_delay", &value)?),
-            ("op_timeout", _) => fields.op_timeout = Some(timeout("op_timeout", &value)?),
-            ("connect_timeout", _) => fields.connect_timeout = Some(timeout("connect_timeout", &value)?),
-            ("label", Value::Text(label)) => fields.label = Some(label.clone()),
-            ("label", _) => return Err(wrong("label", &value, "a string")),
-            ("password_file", Value::Text(file)) => fields.url = fields.url.with_option("password_file", file)?,
-            ("password_file", _) => return Err(wrong("password_file", &value, "a file path as a string")),
-            ("token_offset", _) => fields.token_offset = token_offset(&value)?,
-            ("migrate_to", _) => fields.migrate_to = Some(migration_target(&value)?),
-            ("require", _) => fields.require = requirements(&value)?,
-            _ => return Err(invalid(format!("unknown field \"{}\": expected one of {FIELDS}", excerpt(&field)))),
-        }
-        seen.push(field);
-    }
-    Ok(fields)
-}
-
-fn duration(field: &str, value: &Value) -> Result<Duration> {
-    match value {
-        Value::Text(text) | Value::Bare(text) => parse_duration(text),
-        _ => Err(DurationError::Invalid),
-    }
-    .map_err(|why| invalid(format!("invalid {field} {}: {why}", value.shown())))
-}
-
-fn timeout(field: &str, value: &Value) -> Result<Duration> {
-    let timeout = duration(field, value)?;
-    if timeout.is_zero() { Err(wrong(field, value, "a positive duration")) } else { Ok(timeout) }
-}
-
-fn migration_target(value: &Value) -> Result<LockUrl> {
-    match value {
-        Value::Text(url) => parse_url(url).map_err(|error| error.in_context("migrate_to")),
-        other => Err(wrong("migrate_to", other, "the URL of the new service, such as \"etcd://localhost\"")),
-    }
-}
-
-fn token_offset(value: &Value) -> Result<u64> {
-    let number = match value {
-        // The environment has only text.
-        Value::Text(text) | Value::Bare(text) => text.parse().ok(),
-        _ => None,
-    };
-    let expected = || format!("an integer from 0 to {}", FencingToken::MAX);
-    number
-        .filter(|offset| *offset <= FencingToken::MAX.as_u64())
-        .ok_or_else(|| wrong("token_offset", value, &expected()))
-}
-
-fn requirements(value: &Value) -> Result<Vec<Requirement>> {
-    let expected = "a list of guarantees, such as [\"fencing:consensus\", \"order:fifo\"]";
-    let words = match value {
-        Value::Text(text) => text.split(',').map(str::trim).filter(|word| !word.is_empty()).collect::<Vec<_>>(),
-        Value::List(list) => {
-            let words = list.iter().map(|word| match word {
-                Value::Text(word) => Ok(word.as_str()),
-                other => Err(wrong("require entry", other, expected)),
-            });
-            words.collect::<Result<_>>()?
-        }
-        other => return Err(wrong("require", other, expected)),
-    };
-    words.into_iter().map(|word| word.parse().map_err(invalid)).collect()
-}
-
-fn wrong(field: &str, value: &Value, expected: &str) -> Error {
-    invalid(format!("invalid {field} {}: expected {expected}", value.shown()))
-}
-
-pub(crate) fn invalid(why: impl AsRef<str>) -> Error {
-    Error::new(ErrorKind::InvalidConfig, format!("lock configuration: {}", why.as_ref()))
 }

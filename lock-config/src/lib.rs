@@ -38,13 +38,14 @@
 //! the `Schemes` value to the code that connects.
 mod builtin;
 mod config;
-mod equivalent;
+mod connection_string;
+mod fields;
 mod memory;
 mod preflight;
 mod properties;
+mod registry;
 mod requirement;
 mod scheme;
-mod schemes;
 mod setup;
 pub mod unstable;
 mod url;
@@ -52,5 +53,5 @@ mod value;
 
 pub use config::LockConfig;
 pub use properties::SchemeProperties;
+pub use registry::{Schemes, connect, connect_blocking};
 pub use scheme::Scheme;
-pub use schemes::{Schemes, connect, connect_blocking};

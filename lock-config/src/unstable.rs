@@ -7,7 +7,7 @@ use std::time::Duration;
 use lock_core::migration::{self, Migration};
 use lock_core::{Capabilities, Error, ErrorKind, Finding, LockClient, LockName, LockUrl, Result};
 
-pub use crate::config::field_names;
+pub use crate::fields::field_names;
 pub use crate::preflight::{check, check_requirements};
 use crate::requirement::{Exclusion, Requirement};
 pub use crate::setup::Setup;

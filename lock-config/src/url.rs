@@ -2,7 +2,7 @@
 use lock_core::{Error, LockUrl, Result};
 
 use crate::builtin::{Description, PathKind};
-use crate::equivalent::with_equivalent;
+use crate::connection_string::with_equivalent;
 
 pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
     let mut url: LockUrl = text.parse().or_else(|error| {

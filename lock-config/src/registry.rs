@@ -5,8 +5,8 @@ use lock_core::migration::Migration;
 use lock_core::{Backend, Capabilities, Error, ErrorKind, LockClient, LockClientBuilder, LockUrl, Result};
 
 use crate::builtin::{self, Description};
-use crate::config::{Fields, invalid};
-use crate::equivalent::with_equivalent;
+use crate::connection_string::with_equivalent;
+use crate::fields::{Fields, invalid};
 use crate::requirement::Requirement;
 use crate::{LockConfig, Scheme, SchemeProperties, preflight, setup};
 
