@@ -1,7 +1,6 @@
 //! The other commands of lockctl, a file for each.
 
 pub(crate) mod backends;
-mod compare;
 #[cfg(feature = "conformance")]
 pub(crate) mod conformance;
 pub(crate) mod doctor;
@@ -11,5 +10,4 @@ pub(crate) mod manual;
 pub(crate) mod release;
 pub(crate) mod reset;
 pub(crate) mod schema;
-mod setups;
 pub(crate) mod token_offset;

@@ -1,3 +1,6 @@
+mod compare;
+mod setups;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::{once, repeat};
 
@@ -6,8 +9,8 @@ use lock_config::{Scheme, Schemes};
 use lock_core::{Capabilities, Result};
 use serde_json::{Value, json};
 
-use crate::commands::compare::{compare, order, rounded, ttl_max};
-use crate::commands::setups::setups;
+use self::compare::{compare, order, rounded, ttl_max};
+use self::setups::setups;
 use crate::exit::{Failure, Status};
 use crate::layout::{GAP, column_widths, table, wrap};
 use crate::output::{print, print_json, terminal_width};
