@@ -8,6 +8,7 @@ use crate::properties::SchemeProperties;
 use crate::scheme::{Build, Scheme};
 use crate::setup::Catalog;
 
+/// A built-in scheme, whether or not its backend is in this build.
 #[derive(Default)]
 pub(crate) struct Description {
     /// Also the name of its cargo feature.
@@ -235,7 +236,7 @@ impl Description {
     pub(crate) fn for_driver(scheme: &str) -> Option<Self> {
         descriptions()
             .into_iter()
-            .find(|description| description.driver_schemes.split_whitespace().any(|it| it == scheme))
+            .find(|description| description.driver_schemes.split_whitespace().any(|name| name == scheme))
     }
 
     pub(crate) fn into_scheme(self) -> Option<Scheme> {
@@ -245,25 +246,32 @@ impl Description {
             .with_example(self.example)
             .with_properties(self.properties);
         scheme.catalog = self.catalog;
-        scheme.is_weak = !FIRST_NAMES.contains(&self.name);
-        Some(if self.is_local { scheme } else { scheme.with_timeout_options() })
+        scheme.is_weak = !ORIGINAL_NAMES.contains(&self.name);
+        if !self.is_local {
+            scheme = scheme.with_timeout_options();
+        }
+        Some(scheme)
     }
 }
 
 /// Returns why a built-in scheme is not in this build.
 pub(crate) fn reason_for_absence(scheme: &str) -> Option<String> {
-    let description = Description::find(scheme).filter(|description| description.build.is_none())?;
-    if description.is_local && !cfg!(all(any(target_os = "linux", target_os = "macos"), target_pointer_width = "64")) {
+    let description = Description::find(scheme)?;
+    if description.build.is_some() {
+        return None;
+    }
+    let has_file_locks = cfg!(all(any(target_os = "linux", target_os = "macos"), target_pointer_width = "64"));
+    if description.is_local && !has_file_locks {
         return Some(format!("{} locks require 64-bit Linux or macOS", description.name));
     }
     Some(format!("enable the Cargo feature \"{}\"", description.name))
 }
 
-/// Released programs were free to use any name or alias that the first release did not have.
-const FIRST_NAMES: [&str; 6] = ["file", "redis", "redlock", "etcd", "zookeeper", "memory"];
-const FIRST_ALIASES: [&str; 5] = ["rediss", "redis+unix", "redlocks", "etcds", "zookeepers"];
+/// The names and aliases of the first release. Released programs were free to use any other for their own schemes.
+const ORIGINAL_NAMES: [&str; 6] = ["file", "redis", "redlock", "etcd", "zookeeper", "memory"];
+const ORIGINAL_ALIASES: [&str; 5] = ["rediss", "redis+unix", "redlocks", "etcds", "zookeepers"];
 
 /// Returns whether a built-in name or alias yields to an alias of an added scheme.
 pub(crate) fn is_weak_alias(scheme: &str) -> bool {
-    !FIRST_NAMES.contains(&scheme) && !FIRST_ALIASES.contains(&scheme) && Description::find(scheme).is_some()
+    !ORIGINAL_NAMES.contains(&scheme) && !ORIGINAL_ALIASES.contains(&scheme) && Description::find(scheme).is_some()
 }

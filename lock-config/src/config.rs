@@ -1,4 +1,6 @@
+//! [`LockConfig`], and its conversions from a URL or from an application's settings.
 use std::borrow::Cow;
+use std::iter::once;
 use std::rc::Rc;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -6,7 +8,7 @@ use std::sync::Arc;
 use lock_core::{CredentialsProvider, Error, LockUrl, Result};
 use serde_core::{Deserialize, Deserializer};
 
-use crate::fields::{Fields, invalid, read};
+use crate::fields::{Fields, invalid};
 use crate::url::parse_url;
 use crate::value::Value;
 
@@ -98,7 +100,7 @@ impl LockConfig {
 
     /// Returns `url` and then `migrate_to`, unless the fields could not be parsed.
     pub(crate) fn urls_mut(&mut self) -> impl Iterator<Item = &mut LockUrl> {
-        self.0.iter_mut().flat_map(|fields| [&mut fields.url].into_iter().chain(&mut fields.migrate_to))
+        self.0.iter_mut().flat_map(|fields| once(&mut fields.url).chain(&mut fields.migrate_to))
     }
 
     pub(crate) fn into_fields(self) -> Result<Fields> {
@@ -108,7 +110,7 @@ impl LockConfig {
 
 impl From<&str> for LockConfig {
     fn from(url: &str) -> Self {
-        Self(parse_url(url).map(Fields::at))
+        Self(parse_url(url).map(Fields::new))
     }
 }
 
@@ -118,7 +120,7 @@ impl FromStr for LockConfig {
     type Err = Error;
 
     fn from_str(url: &str) -> Result<Self> {
-        parse_url(url).map(|url| Self(Ok(Fields::at(url))))
+        parse_url(url).map(|url| Self(Ok(Fields::new(url))))
     }
 }
 
@@ -144,13 +146,15 @@ impl From<&Self> for LockConfig {
 
 impl<'de> Deserialize<'de> for LockConfig {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Value::deserialize(deserializer).map(|value| match value {
+        let config = match Value::deserialize(deserializer)? {
             Value::Text(url) => Self::from(&url),
-            Value::Table(fields) => Self(read(fields)),
-            other => Self(Err(invalid(format!(
-                "invalid value {}: expected a lock URL, or a table with a url field",
-                other.shown()
-            )))),
-        })
+            Value::Table(table) => Self(Fields::from_table(table)),
+            other => {
+                let reason =
+                    format!("invalid value {}: expected a lock URL, or a table with a url field", other.shown());
+                Self(Err(invalid(reason)))
+            }
+        };
+        Ok(config)
     }
 }

@@ -39,9 +39,13 @@ pub(crate) fn with_equivalent(error: Error, text: &str) -> Error {
         let url = "mysql://USER[:PASSWORD]@HOST/DATABASE, or mysql://USER@/DATABASE?socket=/PATH for a Unix socket";
         return Error::new(error.kind(), format!("{error}; for MySQL or MariaDB, write {url}"));
     }
-    let urls = ConnectionString::parse(text.trim()).and_then(|parsed| parsed.urls());
-    let Some(urls) = urls.filter(|urls| urls.len() <= URL_LIMIT) else { return error };
-    Error::new(error.kind(), format!("{error}; the equivalent URL is {urls}"))
+    if let Some(parsed) = ConnectionString::parse(text.trim())
+        && let Some(urls) = parsed.urls()
+        && urls.len() <= URL_LIMIT
+    {
+        return Error::new(error.kind(), format!("{error}; the equivalent URL is {urls}"));
+    }
+    error
 }
 
 /// Recognizes the URLs of JDBC and SQLAlchemy, a percent-encoded socket directory, and libpq's `name=value` form.
@@ -59,7 +63,7 @@ fn is_mysql_variant(text: &str) -> bool {
     forms.iter().any(|form| text.starts_with(form)) || text.contains("@tcp(") || text.contains("@unix(")
 }
 
-/// A list of endpoints, as etcdctl and Kafka take it, optionally followed by the options of StackExchange.Redis.
+/// A list of endpoints, as etcdctl and Kafka accept it, optionally followed by the options of StackExchange.Redis.
 #[derive(Default)]
 struct ConnectionString {
     scheme: Option<String>,
@@ -75,14 +79,17 @@ impl ConnectionString {
             return None;
         }
         let items: Vec<&str> = text.split([',', ';']).map(str::trim).filter(|item| !item.is_empty()).collect();
-        let (endpoints, options) = items.split_at(items.iter().take_while(|item| !item.contains('=')).count());
-        // A separator before an '@' may be inside a password, whose pieces must not be taken for hosts.
+        let first_option = items.iter().position(|item| item.contains('=')).unwrap_or(items.len());
+        let (endpoints, options) = items.split_at(first_option);
+        // A separator before an '@' may be inside a password, whose pieces must not be mistaken for hosts.
         let has_userinfo = endpoints.iter().any(|endpoint| endpoint.contains('@'));
         if has_userinfo && !endpoints.iter().all(|endpoint| endpoint.contains('@') && endpoint.contains("://")) {
             return None;
         }
         let mut parsed = Self::default();
-        endpoints.iter().try_for_each(|endpoint| parsed.add_endpoint(endpoint))?;
+        for endpoint in endpoints {
+            parsed.add_endpoint(endpoint)?;
+        }
         if !options.is_empty() {
             parsed.add_redis_options(options)?;
         }
@@ -96,19 +103,24 @@ impl ConnectionString {
             }
             None => first.port().is_some() || (parsed.hosts.len() > 1 && !parsed.path.is_empty()),
         };
-        is_foreign.then_some(parsed)
+        if is_foreign { Some(parsed) } else { None }
     }
 
-    /// Adds `[scheme://]host[:port][/path]`. Fails if its scheme or path contradicts an earlier one.
+    /// Adds `[scheme://]host[:port][/path]`. Returns `None` if its scheme or path contradicts an earlier one.
     fn add_endpoint(&mut self, text: &str) -> Option<()> {
         let has_scheme = text.contains("://");
-        let url: LockUrl = if has_scheme { text.parse() } else { format!("any://{text}").parse() }.ok()?;
-        if has_scheme && self.scheme.get_or_insert_with(|| url.scheme().to_owned()) != url.scheme() {
-            return None;
+        let with_scheme = if has_scheme { text.to_owned() } else { format!("any://{text}") };
+        let url: LockUrl = with_scheme.parse().ok()?;
+        if has_scheme {
+            let first_scheme = self.scheme.get_or_insert_with(|| url.scheme().to_owned());
+            if first_scheme != url.scheme() {
+                return None;
+            }
         }
         let path = url.path().trim_end_matches('/');
         let is_plain = path.chars().all(|c| c.is_alphanumeric() || "/-._".contains(c));
-        if !is_plain || !(self.path.is_empty() || self.path == path) {
+        let contradicts_earlier_path = !self.path.is_empty() && self.path != path;
+        if !is_plain || contradicts_earlier_path {
             return None;
         }
         path.clone_into(&mut self.path);
@@ -119,6 +131,7 @@ impl ConnectionString {
         Some(())
     }
 
+    /// Adds the options of StackExchange.Redis. Returns `None` if they are not recognized or cannot be translated.
     fn add_redis_options(&mut self, options: &[&str]) -> Option<()> {
         let value = |wanted: &str| {
             let mut pairs = options.iter().filter_map(|option| option.split_once('='));
@@ -164,6 +177,7 @@ impl ConnectionString {
         let has_database = self.path.trim_start_matches('/').parse::<u32>().is_ok();
         let port = self.hosts.first()?.port();
         let by_port = descriptions().into_iter().find(|scheme| port.is_some() && scheme.port == port);
+        // The scheme decides, then a default port, and then the form of the path.
         let schemes: &[&str] = match (self.scheme.as_deref(), by_port) {
             (Some("http"), _) => &["etcd"],
             (Some("https"), _) => &["etcds"],
@@ -173,24 +187,25 @@ impl ConnectionString {
             (None, _) if !self.path.is_empty() => &["zookeeper"],
             (None, _) => &["redis", "etcd", "zookeeper"],
         };
-        let address = |host: &Host| match (host.port(), self.default_port) {
+        Some(schemes.iter().map(|scheme| self.url(scheme)).collect::<Vec<_>>().join(" or "))
+    }
+
+    /// Returns the URL with `scheme`. For a single Redis server it has only the first host, and a note explains that.
+    fn url(&self, scheme: &str) -> String {
+        let mut hosts = Vec::from_iter(self.hosts.iter().map(|host| self.address(host)));
+        let mut note = "";
+        if is_redis(scheme) && hosts.len() > 1 {
+            hosts.truncate(1);
+            note = " (name only the primary; a cluster uses redis+cluster://, independent servers redlock://)";
+        }
+        format!("{scheme}://{}{}{}{note}", self.userinfo, hosts.join(","), self.path)
+    }
+
+    fn address(&self, host: &Host) -> String {
+        match (host.port(), self.default_port) {
             (None, Some(port)) => format!("{host}:{port}"),
             _ => host.to_string(),
-        };
-        let url = |scheme: &&str| {
-            let is_single = is_redis(scheme) && self.hosts.len() > 1;
-            let (hosts, note) = if is_single {
-                (
-                    &self.hosts[..1],
-                    " (name only the primary; a cluster uses redis+cluster://, independent servers redlock://)",
-                )
-            } else {
-                (&*self.hosts, "")
-            };
-            let hosts: Vec<String> = hosts.iter().map(address).collect();
-            format!("{scheme}://{}{}{}{note}", self.userinfo, hosts.join(","), self.path)
-        };
-        Some(schemes.iter().map(url).collect::<Vec<_>>().join(" or "))
+        }
     }
 }
 

@@ -24,21 +24,61 @@ pub(crate) struct Fields {
 }
 
 impl Fields {
-    pub(crate) fn at(url: LockUrl) -> Self {
-        let (ttl, wait, op_timeout, connect_timeout, label) = Default::default();
+    pub(crate) fn new(url: LockUrl) -> Self {
         Self {
             url,
             migrate_to: None,
             namespace: None,
-            ttl,
-            wait,
+            ttl: None,
+            wait: None,
             takeover_delay: None,
-            op_timeout,
-            connect_timeout,
-            label,
+            op_timeout: None,
+            connect_timeout: None,
+            label: None,
             token_offset: 0,
             require: Vec::new(),
         }
+    }
+
+    pub(crate) fn from_table(table: Vec<(String, Value)>) -> Result<Self> {
+        let url = match table.iter().find(|(field, _)| field == "url") {
+            Some((_, Value::Text(url))) => parse_url(url)?,
+            Some((_, Value::Null)) | None => {
+                return Err(invalid(
+                    "missing field \"url\": expected the URL of the lock service, as in url = \"redis://localhost\"",
+                ));
+            }
+            Some((_, other)) => return Err(invalid_value("url", other, "a string, such as \"redis://localhost\"")),
+        };
+        let mut fields = Self::new(url);
+        let mut seen = Vec::new();
+        for (field, value) in table {
+            if seen.contains(&field) {
+                return Err(invalid(format!("duplicate field \"{field}\"; remove one")));
+            }
+            match (field.as_str(), &value) {
+                ("url", _) => {}
+                // A known field that is null keeps its default.
+                (_, Value::Null) if field_names().any(|known| known == field) => {}
+                ("namespace", Value::Text(namespace)) => fields.namespace = Some(namespace.clone()),
+                ("namespace", _) => return Err(invalid_value("namespace", &value, "a string in quotation marks")),
+                ("ttl", _) => fields.ttl = Some(duration("ttl", &value)?),
+                ("wait", _) => fields.wait = Some(duration("wait", &value)?),
+                ("takeover_delay", _) => fields.takeover_delay = Some(duration("takeover_delay", &value)?),
+                ("op_timeout", _) => fields.op_timeout = Some(timeout("op_timeout", &value)?),
+                ("connect_timeout", _) => fields.connect_timeout = Some(timeout("connect_timeout", &value)?),
+                ("label", Value::Text(label)) => fields.label = Some(label.clone()),
+                ("label", _) => return Err(invalid_value("label", &value, "a string")),
+                ("password_file", Value::Text(file)) => fields.url = fields.url.with_option("password_file", file)?,
+                ("password_file", _) => return Err(invalid_value("password_file", &value, "a file path as a string")),
+                ("token_offset", _) => fields.token_offset = token_offset(&value)?,
+                ("migrate_to", _) => fields.migrate_to = Some(migration_target(&value)?),
+                ("require", _) => fields.require = requirements(&value)?,
+                _ => return Err(invalid(format!("unknown field \"{}\": expected one of {FIELDS}", excerpt(&field)))),
+            }
+            seen.push(field);
+        }
+        Ok(fields)
     }
 
     pub(crate) fn with_credentials(self, provider: CredentialsProvider) -> Self {
@@ -99,76 +139,38 @@ pub fn field_names() -> impl Iterator<Item = &'static str> {
     FIELDS.split(", ")
 }
 
-pub(crate) fn read(table: Vec<(String, Value)>) -> Result<Fields> {
-    let url = match table.iter().find(|(field, _)| field == "url") {
-        Some((_, Value::Text(url))) => parse_url(url)?,
-        Some((_, Value::Nothing)) | None => {
-            return Err(invalid(
-                "missing field \"url\": expected the URL of the lock service, as in url = \"redis://localhost\"",
-            ));
-        }
-        Some((_, other)) => return Err(wrong("url", other, "a string, such as \"redis://localhost\"")),
-    };
-    let mut fields = Fields::at(url);
-    let mut seen = Vec::new();
-    for (field, value) in table {
-        if seen.contains(&field) {
-            return Err(invalid(format!("duplicate field \"{field}\"; remove one")));
-        }
-        match (field.as_str(), &value) {
-            ("url", _) => {}
-            (_, Value::Nothing) if field_names().any(|known| known == field) => {}
-            ("namespace", Value::Text(namespace)) => fields.namespace = Some(namespace.clone()),
-            ("namespace", _) => return Err(wrong("namespace", &value, "a string in quotation marks")),
-            ("ttl", _) => fields.ttl = Some(duration("ttl", &value)?),
-            ("wait", _) => fields.wait = Some(duration("wait", &value)?),
-            ("takeover_delay", _) => fields.takeover_delay = Some(duration("takeover_delay", &value)?),
-            ("op_timeout", _) => fields.op_timeout = Some(timeout("op_timeout", &value)?),
-            ("connect_timeout", _) => fields.connect_timeout = Some(timeout("connect_timeout", &value)?),
-            ("label", Value::Text(label)) => fields.label = Some(label.clone()),
-            ("label", _) => return Err(wrong("label", &value, "a string")),
-            ("password_file", Value::Text(file)) => fields.url = fields.url.with_option("password_file", file)?,
-            ("password_file", _) => return Err(wrong("password_file", &value, "a file path as a string")),
-            ("token_offset", _) => fields.token_offset = token_offset(&value)?,
-            ("migrate_to", _) => fields.migrate_to = Some(migration_target(&value)?),
-            ("require", _) => fields.require = requirements(&value)?,
-            _ => return Err(invalid(format!("unknown field \"{}\": expected one of {FIELDS}", excerpt(&field)))),
-        }
-        seen.push(field);
-    }
-    Ok(fields)
-}
-
 fn duration(field: &str, value: &Value) -> Result<Duration> {
-    match value {
+    let parsed = match value {
         Value::Text(text) | Value::Bare(text) => parse_duration(text),
         _ => Err(DurationError::Invalid),
-    }
-    .map_err(|why| invalid(format!("invalid {field} {}: {why}", value.shown())))
+    };
+    parsed.map_err(|reason| invalid(format!("invalid {field} {}: {reason}", value.shown())))
 }
 
 fn timeout(field: &str, value: &Value) -> Result<Duration> {
     let timeout = duration(field, value)?;
-    if timeout.is_zero() { Err(wrong(field, value, "a positive duration")) } else { Ok(timeout) }
+    if timeout.is_zero() {
+        return Err(invalid_value(field, value, "a positive duration"));
+    }
+    Ok(timeout)
 }
 
 fn migration_target(value: &Value) -> Result<LockUrl> {
     match value {
         Value::Text(url) => parse_url(url).map_err(|error| error.in_context("migrate_to")),
-        other => Err(wrong("migrate_to", other, "the URL of the new service, such as \"etcd://localhost\"")),
+        other => Err(invalid_value("migrate_to", other, "the URL of the new service, such as \"etcd://localhost\"")),
     }
 }
 
 fn token_offset(value: &Value) -> Result<u64> {
-    let number = match value {
-        // The environment has only text.
-        Value::Text(text) | Value::Bare(text) => text.parse().ok(),
-        _ => None,
-    };
-    let expected = || format!("an integer from 0 to {}", FencingToken::MAX);
-    number
-        .filter(|offset| *offset <= FencingToken::MAX.as_u64())
-        .ok_or_else(|| wrong("token_offset", value, &expected()))
+    // Text is accepted, since an environment variable cannot be a number.
+    if let Value::Text(text) | Value::Bare(text) = value
+        && let Ok(offset) = text.parse::<u64>()
+        && offset <= FencingToken::MAX.as_u64()
+    {
+        return Ok(offset);
+    }
+    Err(invalid_value("token_offset", value, &format!("an integer from 0 to {}", FencingToken::MAX)))
 }
 
 fn requirements(value: &Value) -> Result<Vec<Requirement>> {
@@ -178,19 +180,19 @@ fn requirements(value: &Value) -> Result<Vec<Requirement>> {
         Value::List(list) => {
             let words = list.iter().map(|word| match word {
                 Value::Text(word) => Ok(word.as_str()),
-                other => Err(wrong("require entry", other, expected)),
+                other => Err(invalid_value("require entry", other, expected)),
             });
             words.collect::<Result<_>>()?
         }
-        other => return Err(wrong("require", other, expected)),
+        other => return Err(invalid_value("require", other, expected)),
     };
     words.into_iter().map(|word| word.parse().map_err(invalid)).collect()
 }
 
-fn wrong(field: &str, value: &Value, expected: &str) -> Error {
+fn invalid_value(field: &str, value: &Value, expected: &str) -> Error {
     invalid(format!("invalid {field} {}: expected {expected}", value.shown()))
 }
 
-pub(crate) fn invalid(why: impl AsRef<str>) -> Error {
-    Error::new(ErrorKind::InvalidConfig, format!("lock configuration: {}", why.as_ref()))
+pub(crate) fn invalid(reason: impl AsRef<str>) -> Error {
+    Error::new(ErrorKind::InvalidConfig, format!("lock configuration: {}", reason.as_ref()))
 }

@@ -9,7 +9,8 @@ use crate::LockConfig;
 /// Runs the checks of [`Schemes::connect`](crate::Schemes::connect) on a client that was built from `config`. Logs and
 /// returns the warnings.
 ///
-/// It retries a failed attempt for up to `wait`, and calls `on_failure` with the attempt's error and duration.
+/// It retries a transient error within the client's timeouts, and any `Unavailable` for `wait`. `on_failure` receives
+/// the error and the duration of each failed attempt.
 ///
 /// # Errors
 ///
@@ -47,7 +48,7 @@ pub fn check_requirements(config: &LockConfig, findings: &[Finding]) -> Vec<Find
 fn log_warning(url: &str, finding: &Finding) {
     tracing::event!(
         name: "lock.finding",
-        // Applications filter by this target, so it does not follow the module's name.
+        // Applications may filter by the released target, so it does not follow the module's name.
         target: "lock_config::schemes",
         tracing::Level::WARN,
         event = "lock.finding",

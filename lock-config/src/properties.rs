@@ -1,3 +1,4 @@
+//! [`SchemeProperties`]: facts about a scheme that are not capabilities of its backend.
 use std::path::PathBuf;
 
 use lock_core::{LockUrl, Result};

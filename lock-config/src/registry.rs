@@ -1,3 +1,4 @@
+//! [`Schemes`]: selects the backend for a URL, builds a client and connects.
 use std::time::Duration;
 
 use lock_core::internal::{block_on, excerpt};
@@ -28,6 +29,14 @@ use crate::{LockConfig, Scheme, SchemeProperties, preflight, setup};
 #[derive(Clone, Debug, Default)]
 pub struct Schemes(Vec<Scheme>);
 
+/// The two services of a migration.
+pub(crate) struct MigrationServices {
+    /// The builders for the old and the new service.
+    pub(crate) builders: [LockClientBuilder; 2],
+    /// The names of their schemes, such as `redis-etcd`. It does not depend on aliases.
+    pub(crate) kinds: String,
+}
+
 impl Schemes {
     /// Returns a registry with no schemes.
     pub fn empty() -> Self {
@@ -52,8 +61,12 @@ impl Schemes {
         build: impl Fn(&LockUrl) -> Result<B> + Send + Sync + 'static,
     ) -> Self {
         let scheme = Scheme::new(name, build);
-        let earlier = self.0.iter().find(|earlier| earlier.name() == scheme.name() && !earlier.is_weak).cloned();
-        self.with_scheme(earlier.map_or_else(|| scheme.clone(), |earlier| earlier.built_as(&scheme)))
+        let replaced = self.iter().find(|earlier| earlier.name() == scheme.name() && !earlier.is_weak);
+        let scheme = match replaced {
+            Some(replaced) => replaced.clone().with_backend_of(&scheme),
+            None => scheme,
+        };
+        self.with_scheme(scheme)
     }
 
     /// Adds a scheme, or replaces the one of the same name.
@@ -81,7 +94,7 @@ impl Schemes {
     pub fn builder(&self, config: impl Into<LockConfig>) -> Result<LockClientBuilder> {
         let fields = config.into().into_fields()?;
         let client = match self.migration_services(&fields)? {
-            Some((services, kinds)) => Migration::builder(services, &kinds, fields.token_offset)?,
+            Some(MigrationServices { builders, kinds }) => Migration::builder(builders, &kinds, fields.token_offset)?,
             None => self.service(&fields.url, &fields)?.token_offset(fields.token_offset),
         };
         client.check()?;
@@ -91,17 +104,27 @@ impl Schemes {
     /// Returns the properties of the service in `config`, and then those of a migration's new service. Its URLs are
     /// displayed accordingly from now on.
     pub(crate) fn describe(&self, config: &mut LockConfig) -> Vec<SchemeProperties> {
-        let describe = |url: &mut LockUrl| {
-            let declared = self.scheme_of(url).ok().and_then(|scheme| scheme.properties);
-            let properties = declared.unwrap_or_else(|| Description::find(url.scheme()).unwrap_or_default().properties);
+        let mut described = Vec::new();
+        for url in config.urls_mut() {
+            let properties = self.properties_of(url);
             url.show_role(properties.is_sql);
-            properties
-        };
-        config.urls_mut().map(describe).collect()
+            described.push(properties);
+        }
+        described
     }
 
-    /// Returns builders for the old and the new service, and a name for their kinds that does not depend on aliases.
-    pub(crate) fn migration_services(&self, fields: &Fields) -> Result<Option<([LockClientBuilder; 2], String)>> {
+    /// Returns the properties that the URL's scheme declares, or else those of the built-in scheme of that name.
+    fn properties_of(&self, url: &LockUrl) -> SchemeProperties {
+        if let Ok(scheme) = self.scheme_of(url)
+            && let Some(declared) = scheme.properties
+        {
+            return declared;
+        }
+        Description::find(url.scheme()).unwrap_or_default().properties
+    }
+
+    /// Returns `None` if the configuration has no `migrate_to`.
+    pub(crate) fn migration_services(&self, fields: &Fields) -> Result<Option<MigrationServices>> {
         let Some(target) = &fields.migrate_to else { return Ok(None) };
         if *target == fields.url {
             return Err(invalid(
@@ -112,7 +135,7 @@ impl Schemes {
         let old = self.service(&fields.url, fields)?;
         let new = self.service(target, fields).map_err(|error| error.in_context("migrate_to"))?;
         let kinds = format!("{}-{}", self.scheme_of(&fields.url)?.name(), self.scheme_of(target)?.name());
-        Ok(Some(([old, new], kinds)))
+        Ok(Some(MigrationServices { builders: [old, new], kinds }))
     }
 
     /// Returns a builder for one service, without the token offset.
@@ -123,39 +146,51 @@ impl Schemes {
     }
 
     pub(crate) fn scheme_of(&self, url: &LockUrl) -> Result<&Scheme> {
+        self.find(url.scheme()).ok_or_else(|| with_equivalent(self.unknown_scheme(url.scheme()), &url.to_string()))
+    }
+
+    /// Finds a scheme by its name, then by an alias, and then by the name that another driver uses for it.
+    fn find(&self, name: &str) -> Option<&Scheme> {
         // A scheme that a program has added takes precedence over an alias of another one.
-        let by_name = self.iter().find(|scheme| scheme.name() == url.scheme() && !scheme.is_weak);
-        let mut by_alias = self.iter().filter(|scheme| scheme.names().any(|name| name == url.scheme()));
-        let by_alias = if builtin::is_weak_alias(url.scheme()) { by_alias.last() } else { by_alias.next() };
-        let by_driver = || {
-            let name = Description::for_driver(url.scheme())?.name;
-            self.iter().find(|scheme| scheme.name() == name)
-        };
-        by_name
-            .or(by_alias)
-            .or_else(by_driver)
-            .ok_or_else(|| with_equivalent(self.unknown(url.scheme()), &url.to_string()))
+        if let Some(scheme) = self.iter().find(|scheme| scheme.name() == name && !scheme.is_weak) {
+            return Some(scheme);
+        }
+        let mut candidates = self.iter().filter(|scheme| scheme.names().any(|alias| alias == name));
+        // The built-in schemes come first, so a weak alias selects the last candidate.
+        let by_alias = if builtin::is_weak_alias(name) { candidates.last() } else { candidates.next() };
+        if by_alias.is_some() {
+            return by_alias;
+        }
+        let built_in = Description::for_driver(name)?;
+        self.iter().find(|scheme| scheme.name() == built_in.name)
     }
 
     fn check_capabilities(&self, requirements: &[Requirement], backend: &Capabilities, scheme: &str) -> Result<()> {
         let Some(needed) = requirements.iter().find(|needed| !needed.is_met_by(backend)) else { return Ok(()) };
-        let simplest = self.iter().filter_map(|scheme| setup::meeting(scheme, requirements).into_iter().next());
-        // Any backend has a setup with a takeover delay, which is only worth naming if none works without it.
-        let (delayed, plain): (Vec<_>, Vec<_>) = simplest.partition(|setup| setup.needs_takeover_delay);
-        let setups = if plain.is_empty() { delayed } else { plain };
-        let remedy = match Vec::from_iter(setups.into_iter().map(|setup| setup.name)).join(", ") {
-            others if others.is_empty() => "remove the requirement".to_owned(),
-            others => format!("use {others}, or remove the requirement"),
+        let alternatives = self.alternatives(requirements);
+        let remedy = if alternatives.is_empty() {
+            "remove the requirement".to_owned()
+        } else {
+            format!("use {alternatives}, or remove the requirement")
         };
         Err(invalid(format!("\"{needed}\" is required, but {}; {remedy}", needed.shortfall(scheme, backend))))
     }
 
-    fn unknown(&self, scheme: &str) -> Error {
+    /// Lists the simplest setup of each scheme that meets all `requirements`, separated by commas.
+    fn alternatives(&self, requirements: &[Requirement]) -> String {
+        let simplest = self.iter().filter_map(|scheme| setup::meeting(scheme, requirements).into_iter().next());
+        // Any backend has a setup with a takeover delay, which is only worth naming if none works without it.
+        let (delayed, plain): (Vec<_>, Vec<_>) = simplest.partition(|setup| setup.needs_takeover_delay);
+        let setups = if plain.is_empty() { delayed } else { plain };
+        Vec::from_iter(setups.into_iter().map(|setup| setup.name)).join(", ")
+    }
+
+    fn unknown_scheme(&self, scheme: &str) -> Error {
         let known = self.iter().flat_map(Scheme::names).collect::<Vec<_>>().join(", ");
-        let left_out = builtin::reason_for_absence(scheme).map(|reason| format!(" ({reason})")).unwrap_or_default();
+        let absence = builtin::reason_for_absence(scheme).map(|reason| format!(" ({reason})")).unwrap_or_default();
         Error::new(
             ErrorKind::InvalidConfig,
-            format!("invalid lock URL: unknown scheme \"{}\"{left_out}: expected one of {known}", excerpt(scheme)),
+            format!("invalid lock URL: unknown scheme \"{}\"{absence}: expected one of {known}", excerpt(scheme)),
         )
     }
 

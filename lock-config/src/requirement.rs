@@ -96,7 +96,7 @@ impl Requirement {
         }
     }
 
-    /// Says why a `backend` of this `scheme` does not meet the requirement.
+    /// Explains why a `backend` of this `scheme` does not meet the requirement.
     pub(crate) fn shortfall(self, scheme: &str, backend: &Capabilities) -> String {
         let provides =
             |instead: Self, meaning: &str| format!("{scheme} provides {instead} ({})", meaning.trim_end_matches('.'));
@@ -130,14 +130,15 @@ impl Requirement {
             let error = Error::new(ErrorKind::InvalidConfig, format!("\"{self}\" is required, but {}", finding.found));
             return Some(Finding::refused(CHECK, error, remedy).with_consequence(&finding.consequence));
         }
-        is_defeated(&finding.possible_weaknesses).then(|| {
+        if is_defeated(&finding.possible_weaknesses) {
             let found = format!("\"{self}\" is required, and may not hold: {}", finding.found);
-            Finding::warning(CHECK, found, &finding.consequence, remedy)
-        })
+            return Some(Finding::warning(CHECK, found, &finding.consequence, remedy));
+        }
+        None
     }
 }
 
-/// Returns whether one guarantee includes the other.
+/// Returns whether the `declared` guarantee includes a different one that is `needed`.
 fn includes(declared: Fencing, needed: Fencing) -> bool {
     match needed {
         Fencing::BestEffort => true,
@@ -155,16 +156,17 @@ impl FromStr for Requirement {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::all().find(|requirement| requirement.to_string() == text).ok_or_else(|| {
-            let known = Self::all().map(|requirement| requirement.to_string()).collect::<Vec<_>>().join(", ");
-            let shown = match text.split_once(':') {
-                Some((aspect @ ("scope" | "fencing" | "order" | "mode" | "exclusion"), level)) => {
-                    format!("{aspect}:{}", excerpt(level))
-                }
-                _ => excerpt(text),
-            };
-            format!("invalid requirement \"{shown}\": expected one of {known}")
-        })
+        if let Some(requirement) = Self::all().find(|requirement| requirement.to_string() == text) {
+            return Ok(requirement);
+        }
+        let known = Self::all().map(|requirement| requirement.to_string()).collect::<Vec<_>>().join(", ");
+        let shown = match text.split_once(':') {
+            Some((aspect @ ("scope" | "fencing" | "order" | "mode" | "exclusion"), level)) => {
+                format!("{aspect}:{}", excerpt(level))
+            }
+            _ => excerpt(text),
+        };
+        Err(format!("invalid requirement \"{shown}\": expected one of {known}"))
     }
 }
 

@@ -1,3 +1,4 @@
+//! [`Scheme`]: one URL scheme and its backend.
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,8 +63,8 @@ impl Scheme {
         Self { properties: Some(properties), ..self }
     }
 
-    /// The same scheme, whose URLs `other` turns into backends.
-    pub(crate) fn built_as(self, other: &Self) -> Self {
+    /// Replaces the backend with that of `other`, and keeps the names and the description.
+    pub(crate) fn with_backend_of(self, other: &Self) -> Self {
         Self { build: Arc::clone(&other.build), has_timeout_options: other.has_timeout_options, ..self }
     }
 
@@ -94,7 +95,7 @@ impl Scheme {
         &self.name
     }
 
-    /// All schemes that its URLs may have, beginning with the name.
+    /// Returns the name and then the aliases.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         std::iter::once(&self.name).chain(&self.aliases).map(String::as_str)
     }

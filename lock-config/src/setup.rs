@@ -36,17 +36,25 @@ pub struct Setup {
 
 /// Returns the setups of `scheme` that meet all `requirements`.
 pub(crate) fn meeting(scheme: &Scheme, requirements: &[Requirement]) -> Vec<Setup> {
-    let is_relevant = |weakness: Weakness| requirements.iter().any(|needed| needed.is_defeated_by(weakness));
-    let conditions = scheme.catalog.conditions.iter().filter(|(weakness, _)| is_relevant(*weakness));
-    let conditions = Vec::from_iter(conditions.map(|(_, condition)| *condition));
+    let mut conditions = Vec::new();
+    for &(weakness, condition) in scheme.catalog.conditions {
+        if requirements.iter().any(|needed| needed.is_defeated_by(weakness)) {
+            conditions.push(condition);
+        }
+    }
     let meets_all =
         |client: &LockClientBuilder| requirements.iter().all(|needed| needed.is_met_by(&client.capabilities()));
     let mut setups = Vec::new();
-    for (name, url) in [(scheme.name(), scheme.example())].into_iter().chain(scheme.catalog.variants.iter().copied()) {
+    let mut candidates = vec![(scheme.name(), scheme.example())];
+    candidates.extend(scheme.catalog.variants.iter().copied());
+    for (name, url) in candidates {
         let Ok(client) = scheme.builder_at(url) else { continue };
         let needs_takeover_delay = !meets_all(&client);
-        if needs_takeover_delay && !client.takeover_delay(ANY_DELAY).is_ok_and(|client| meets_all(&client)) {
-            continue;
+        if needs_takeover_delay {
+            let Ok(delayed) = client.takeover_delay(ANY_DELAY) else { continue };
+            if !meets_all(&delayed) {
+                continue;
+            }
         }
         setups.push(Setup {
             scheme: scheme.name().to_owned(),

@@ -9,6 +9,7 @@ use lock_core::{Capabilities, Error, ErrorKind, Finding, LockClient, LockName, L
 
 pub use crate::fields::field_names;
 pub use crate::preflight::{check, check_requirements};
+use crate::registry::MigrationServices;
 use crate::requirement::{Exclusion, Requirement};
 pub use crate::setup::Setup;
 use crate::{LockConfig, SchemeProperties, Schemes, setup};
@@ -71,8 +72,8 @@ pub fn faults_survived_by(backend: &Capabilities) -> Vec<String> {
 /// See [`Schemes::builder`].
 pub fn open_migration(schemes: &Schemes, config: &LockConfig) -> Result<Option<Migration>> {
     let fields = config.fields()?;
-    let Some((services, kinds)) = schemes.migration_services(fields)? else { return Ok(None) };
-    Migration::new(services, &kinds, fields.token_offset).map(Some)
+    let Some(MigrationServices { builders, kinds }) = schemes.migration_services(fields)? else { return Ok(None) };
+    Migration::new(builders, &kinds, fields.token_offset).map(Some)
 }
 
 /// Compares a `config` without `migrate_to` with the records of migrations on its service.

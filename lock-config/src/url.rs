@@ -5,10 +5,13 @@ use crate::builtin::{Description, PathKind};
 use crate::connection_string::with_equivalent;
 
 pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
-    let mut url: LockUrl = text.parse().or_else(|error| {
-        let trimmed = text.trim_end().parse().ok().filter(ignores_trailing_space);
-        trimmed.ok_or_else(|| with_equivalent(invalid_database(text).unwrap_or(error), text))
-    })?;
+    let mut url = match text.parse::<LockUrl>() {
+        Ok(url) => url,
+        Err(error) => match text.trim_end().parse::<LockUrl>() {
+            Ok(trimmed) if ignores_trailing_space(&trimmed) => trimmed,
+            _ => return Err(with_equivalent(invalid_database(text).unwrap_or(error), text)),
+        },
+    };
     url.show_role(Description::find(url.scheme()).is_some_and(|scheme| scheme.properties.is_sql));
     Ok(url)
 }
@@ -17,11 +20,15 @@ pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
 /// of the namespace.
 fn ignores_trailing_space(url: &LockUrl) -> bool {
     let Some(scheme) = Description::find(url.scheme()) else { return false };
-    url.options().last().map_or(scheme.path != PathKind::Namespace, |(name, _)| name != "prefix")
+    match url.options().last() {
+        Some((last_option, _)) => last_option != "prefix",
+        None => scheme.path != PathKind::Namespace,
+    }
 }
 
 /// Returns the error for a Redis URL whose path is not a number. Percent-encoding it would not help.
 fn invalid_database(text: &str) -> Option<Error> {
+    // The path starts at the first slash after `scheme://`.
     let (slash, _) = text.match_indices('/').nth(2)?;
     let server: LockUrl = text[..slash].parse().ok()?;
     let rest = &text[slash + 1..];
@@ -30,6 +37,9 @@ fn invalid_database(text: &str) -> Option<Error> {
         && !matches!(server.scheme().split_once('+'), Some((_, "unix" | "sentinel")))
         && server.options().next().is_none();
     // Before an '@', the slash is a part of a password.
-    (is_database && !is_number && !rest.contains('@'))
-        .then(|| server.settings().invalid("invalid path: expected a database number, then ?name=value&name=value"))
+    let may_be_password = rest.contains('@');
+    if !is_database || is_number || may_be_password {
+        return None;
+    }
+    Some(server.settings().invalid("invalid path: expected a database number, then ?name=value&name=value"))
 }

@@ -1,9 +1,10 @@
+//! Deserializes any value without failing, so that no parser quotes a secret in an error.
 use std::fmt;
 
 use lock_core::internal::excerpt;
 use serde_core::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-/// Whatever a file format has in the place of a lock configuration. It accepts everything; errors are reported later.
+/// The unvalidated value of a lock configuration or of one of its fields. Errors are reported later.
 #[derive(Clone)]
 pub(crate) enum Value {
     Text(String),
@@ -11,32 +12,31 @@ pub(crate) enum Value {
     Bare(String),
     List(Vec<Value>),
     Table(Vec<(String, Value)>),
-    Nothing,
+    Null,
 }
 
 impl Value {
-    /// The value for an error. The contents of lists and tables are not shown, since a secret may have slipped in
-    /// there.
+    /// Formats the value for an error. It omits the contents of lists and tables, which may contain a secret.
     pub(crate) fn shown(&self) -> String {
         match self {
             Self::Text(text) => format!("\"{}\"", excerpt(text)),
             Self::Bare(text) => excerpt(text),
             Self::List(_) => "(a list)".to_owned(),
             Self::Table(_) => "(a table)".to_owned(),
-            Self::Nothing => "(empty)".to_owned(),
+            Self::Null => "(empty)".to_owned(),
         }
     }
 }
 
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Any)
+        deserializer.deserialize_any(ValueVisitor)
     }
 }
 
-struct Any;
+struct ValueVisitor;
 
-impl<'de> Visitor<'de> for Any {
+impl<'de> Visitor<'de> for ValueVisitor {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -72,11 +72,11 @@ impl<'de> Visitor<'de> for Any {
     }
 
     fn visit_unit<E: Error>(self) -> Result<Value, E> {
-        Ok(Value::Nothing)
+        Ok(Value::Null)
     }
 
     fn visit_none<E: Error>(self) -> Result<Value, E> {
-        Ok(Value::Nothing)
+        Ok(Value::Null)
     }
 
     fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {

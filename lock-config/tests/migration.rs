@@ -11,14 +11,25 @@ use lock_lab::{Data, Extra, REDIS_DURABLE, ServerError};
 use lock_matrix::{Deployment, Kind, Options, Subject};
 use serde_json::json;
 
+/// A migration to test.
+#[derive(Clone, Copy)]
+struct Case {
+    old: Kind,
+    new: Kind,
+    is_switched: bool,
+    lacks: &'static [Need],
+}
+
+const CASES: [Case; 4] = [
+    Case { old: Kind::Redis, new: Kind::Etcd, is_switched: false, lacks: &[Need::Fifo] },
+    Case { old: Kind::Etcd, new: Kind::Postgres, is_switched: true, lacks: &[] },
+    Case { old: Kind::Postgres, new: Kind::Redis, is_switched: true, lacks: &[Need::Fifo] },
+    Case { old: Kind::Redlock, new: Kind::ZooKeeper, is_switched: true, lacks: &[Need::Fifo, Need::TtlChange] },
+];
+
 fn main() -> ExitCode {
-    let migrations: [(_, _, &[Need]); 4] = [
-        ([Kind::Redis, Kind::Etcd], false, &[Need::Fifo]),
-        ([Kind::Etcd, Kind::Postgres], true, &[]),
-        ([Kind::Postgres, Kind::Redis], true, &[Need::Fifo]),
-        ([Kind::Redlock, Kind::ZooKeeper], true, &[Need::Fifo, Need::TtlChange]),
-    ];
-    let suites = migrations.into_iter().filter(|_| Extra::enabled()).map(|([old, new], is_switched, lacks)| {
+    let cases: &[Case] = if Extra::enabled() { &CASES } else { &[] };
+    let suites = cases.iter().map(|&Case { old, new, is_switched, lacks }| {
         let name = format!("{old:?} to {new:?}{}", if is_switched { ", switched" } else { "" });
         let subject = move || Subject { kind: old, open, lacks };
         // With more, the cases that start processes overload two cores.

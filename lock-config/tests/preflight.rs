@@ -10,14 +10,14 @@ use lock_core::{
 };
 use tracing::instrument::WithSubscriber as _;
 
-/// A backend whose preflight finds what it was given, and whose service is dead.
+/// A backend whose preflight returns the given findings, and whose service is unreachable.
 #[derive(Debug)]
-struct Examined(Vec<Finding>);
+struct WithFindings(Vec<Finding>);
 
 #[async_trait]
-impl Backend for Examined {
+impl Backend for WithFindings {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::new(Scope::Process, "nobody asks for a lock")
+        Capabilities::new(Scope::Process, "no lock is requested")
     }
 
     async fn preflight(&self, _: Duration) -> Vec<Finding> {
@@ -25,7 +25,7 @@ impl Backend for Examined {
     }
 
     async fn try_acquire(&self, _: &Claim) -> Result<Attempt> {
-        unreachable!("connecting takes no lock")
+        unreachable!("connecting acquires no lock")
     }
 
     async fn extend(&self, _: &Claim) -> Result<Extension> {
@@ -41,20 +41,20 @@ impl Backend for Examined {
     }
 }
 
-/// What `connect` returns and logs for these findings.
+/// Returns the result and the log of `connect` with these findings.
 async fn connect(findings: Vec<Finding>) -> (Result<LockClient>, String) {
     let schemes = Schemes::empty().with("test", move |url: &LockUrl| {
         let mut settings = url.settings();
         let _ = (settings.user(), settings.password(), settings.hosts());
         settings.finish()?;
-        Ok(Examined(findings.clone()))
+        Ok(WithFindings(findings.clone()))
     });
     let log = Log::default();
     let writer = log.clone();
     let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(move || writer.clone()).finish();
-    let answer = schemes.connect("test://me:hunter2@h").with_subscriber(subscriber).await;
+    let result = schemes.connect("test://me:hunter2@h").with_subscriber(subscriber).await;
     let text = log.0.lock().expect("no writer panicked").clone();
-    (answer, String::from_utf8(text).expect("the log is text"))
+    (result, String::from_utf8(text).expect("the log is text"))
 }
 
 #[derive(Clone, Default)]
@@ -72,15 +72,15 @@ impl io::Write for Log {
 
 #[tokio::test]
 async fn nothing_to_find_is_fit() {
-    let (answer, log) = connect(vec![Finding::good("version", "7.2")]).await;
-    answer.unwrap();
+    let (result, log) = connect(vec![Finding::good("version", "7.2")]).await;
+    result.unwrap();
     assert_eq!(log, "");
 }
 
 #[tokio::test]
 async fn a_dead_service_is_found_even_by_a_backend_that_checks_nothing() {
-    let (answer, _) = connect(Vec::new()).await;
-    let error = answer.unwrap_err();
+    let (result, _) = connect(Vec::new()).await;
+    let error = result.unwrap_err();
     assert_eq!(
         (error.kind(), error.to_string().as_str()),
         (ErrorKind::Unavailable, "test://me:***@h: connection refused")
@@ -91,8 +91,8 @@ async fn a_dead_service_is_found_even_by_a_backend_that_checks_nothing() {
 async fn a_refused_finding_is_the_error_with_its_kind_its_remedy_and_the_masked_url() {
     let denied = Error::new(ErrorKind::Denied, "the user has no right to write");
     let findings = vec![Finding::good("version", "7.2"), Finding::refused("rights", denied, "grant it +set")];
-    let (answer, _) = connect(findings).await;
-    let error = answer.unwrap_err();
+    let (result, _) = connect(findings).await;
+    let error = result.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Denied);
     assert_eq!(error.to_string(), "test://me:***@h: the user has no right to write; grant it +set");
 }
@@ -100,8 +100,8 @@ async fn a_refused_finding_is_the_error_with_its_kind_its_remedy_and_the_masked_
 #[tokio::test]
 async fn a_warning_is_logged_and_the_client_works() {
     let warning = Finding::warning("eviction", "allkeys-lru", "locks may vanish", "set noeviction");
-    let (answer, log) = connect(vec![warning]).await;
-    answer.unwrap();
+    let (result, log) = connect(vec![warning]).await;
+    result.unwrap();
     for expected in ["WARN", "test://me:***@h", "eviction", "allkeys-lru", "locks may vanish", "set noeviction"] {
         assert!(log.contains(expected), "{expected} is missing in {log}");
     }
@@ -110,7 +110,7 @@ async fn a_warning_is_logged_and_the_client_works() {
 
 #[tokio::test]
 async fn a_note_is_no_warning() {
-    let (answer, log) = connect(vec![Finding::note("version", "7.0", "waiters ask again by time")]).await;
-    answer.unwrap();
+    let (result, log) = connect(vec![Finding::note("version", "7.0", "waiters ask again by time")]).await;
+    result.unwrap();
     assert!(!log.contains("WARN"), "{log}");
 }

@@ -1,4 +1,4 @@
-//! The example on every service. Only the line with the service changes in its settings.
+//! Runs the worker example on every backend. Only the URL in its settings differs.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 #[path = "../examples/worker.rs"]
@@ -39,7 +39,7 @@ async fn the_matrix_has_every_built_in_backend() {
     assert_eq!(Vec::from_iter(Kind::ALL.iter().map(|kind| kind.scheme())), built_in);
 }
 
-/// Several workers do each job once and in order, and a holder that came before them is refused.
+/// Several workers do each job once and in order, and an earlier holder's stale write is rejected.
 async fn each_job_is_done_once(kind: Kind) {
     let deployment = Deployment::start(kind).await;
     let url = &deployment.url();

@@ -1,4 +1,4 @@
-//! Which backend a URL leads to.
+//! Which backend a URL selects.
 use lock_config::{Scheme, Schemes, connect};
 use lock_core::{ErrorKind, LockUrl, MemoryBackend, Result, Scope};
 
@@ -25,7 +25,8 @@ fn each_other_backend_refuses_lock_delay_with_its_own_advice() {
 
 #[tokio::test]
 async fn clients_of_one_memory_url_exclude_each_other() {
-    let (one, two) = (connect("memory:").await.unwrap(), connect("memory:").await.unwrap());
+    let one = connect("memory:").await.unwrap();
+    let two = connect("memory:").await.unwrap();
     let name = format!("test/{}", lock_core::OwnerId::random());
     let guard = one.lock(&name).acquire().await.unwrap();
     assert!(two.lock(&name).try_acquire().await.unwrap().is_none());
@@ -184,7 +185,8 @@ mod file {
     async fn clients_of_one_directory_exclude_each_other() {
         let directory = tempfile::tempdir().unwrap();
         let url = format!("file:{}", directory.path().display());
-        let (one, two) = (connect(&url).await.unwrap(), connect(&url).await.unwrap());
+        let one = connect(&url).await.unwrap();
+        let two = connect(&url).await.unwrap();
         let guard = one.lock("name").acquire().await.unwrap();
         assert!(two.lock("name").try_acquire().await.unwrap().is_none());
         guard.release().await.unwrap();

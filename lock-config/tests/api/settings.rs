@@ -15,7 +15,7 @@ struct Settings {
     locks: LockConfig,
 }
 
-/// One scheme that takes what a real service does.
+/// Returns a registry with one scheme, which accepts credentials and hosts like a network backend.
 fn schemes() -> Schemes {
     Schemes::empty().with("test", |url: &LockUrl| {
         let mut settings = url.settings();
@@ -25,9 +25,9 @@ fn schemes() -> Schemes {
     })
 }
 
-/// The settings of an application in each format, and how to read them.
+/// Writes `locks` into an application's settings in each format. Returns each format's name and the parsed result.
 fn in_each_format(locks: &Value) -> Vec<(&'static str, LockConfig)> {
-    // The values are written alike in all of them.
+    // All formats accept the JSON syntax for these values.
     let lines = |between: &str| match locks {
         Value::Object(fields) => fields.iter().map(|(name, value)| format!("  {name}{between}{value}\n")).collect(),
         url => format!("{url}\n"),
@@ -35,7 +35,8 @@ fn in_each_format(locks: &Value) -> Vec<(&'static str, LockConfig)> {
     let (toml_head, yaml_head) = if locks.is_object() { ("[locks]\n", "locks:\n") } else { ("locks = ", "locks: ") };
     // An inline table of TOML is JSON with `=` instead of `:`.
     let toml = |text: String| toml::from_str::<Settings>(&text.replace("\":", "\"="));
-    let (toml, inline) = (toml(format!("{toml_head}{}", lines(" = "))), toml(format!("locks = {locks}")));
+    let inline = toml(format!("locks = {locks}"));
+    let toml = toml(format!("{toml_head}{}", lines(" = ")));
     let yaml = serde_saphyr::from_str::<Settings>(&format!("{yaml_head}{}", lines(": ")));
     let json = serde_json::from_value::<Settings>(json!({ "locks": locks }));
     vec![
@@ -46,7 +47,7 @@ fn in_each_format(locks: &Value) -> Vec<(&'static str, LockConfig)> {
     ]
 }
 
-/// The same from the environment, which has only text.
+/// Reads `locks` from environment variables, whose values are all strings.
 fn in_environment(locks: &Value) -> LockConfig {
     let text = |value: &Value| match value {
         Value::String(text) => text.clone(),
@@ -64,7 +65,7 @@ fn in_environment(locks: &Value) -> LockConfig {
     read.try_deserialize::<Settings>().expect("it has locks").locks
 }
 
-fn fault(format: &str, config: &LockConfig) -> Error {
+fn config_error(format: &str, config: &LockConfig) -> Error {
     let error = schemes().builder(config).expect_err(format);
     assert_eq!(error.kind(), ErrorKind::InvalidConfig, "{format}: {error}");
     for shown in [format!("{error:?} {error}"), format!("{config:?}")] {
@@ -103,8 +104,9 @@ async fn a_url_or_a_table_of_any_format_leads_to_a_client() {
 fn what_is_wrong_is_named_with_its_value_and_a_way_out_in_each_format() {
     let url = format!("test://me:{SECRET}@host");
     let long = "x".repeat(257);
-    // What is given beside or instead of a good URL, what the error says, and whether it is also wrong as text.
-    for (field, value, said, is_wrong_as_text) in [
+    // Each case sets one field of a valid configuration. It lists parts of the expected error, and whether the value is
+    // also invalid as a string.
+    for (field, value, expected, is_wrong_as_text) in [
         ("url", json!(5), ["invalid url 5", "redis://localhost"], false),
         ("url", json!([url]), ["invalid url (a list)", "redis://localhost"], false),
         ("url", json!({ "password": SECRET }), ["invalid url (a table)", "redis://localhost"], false),
@@ -144,7 +146,7 @@ fn what_is_wrong_is_named_with_its_value_and_a_way_out_in_each_format() {
     ] {
         let mut locks = json!({ "url": url });
         locks[field] = value.clone();
-        // TOML can't say that there is nothing.
+        // TOML has no null.
         let mut configs = if value.is_null() {
             vec![("JSON", serde_json::from_value::<Settings>(json!({ "locks": locks })).unwrap().locks)]
         } else {
@@ -152,10 +154,10 @@ fn what_is_wrong_is_named_with_its_value_and_a_way_out_in_each_format() {
         };
         configs.extend(is_wrong_as_text.then(|| ("the environment", in_environment(&locks))));
         for (format, config) in configs {
-            let error = fault(format, &config).to_string();
+            let error = config_error(format, &config).to_string();
             // Numbers are text in the environment, and so in quotes.
             let plain = error.replace('"', "");
-            for part in said {
+            for part in expected {
                 assert!(plain.contains(&part.replace('"', "")), "{format}, {field} = {value}: {error}");
             }
         }
@@ -164,14 +166,14 @@ fn what_is_wrong_is_named_with_its_value_and_a_way_out_in_each_format() {
 
 #[test]
 fn what_is_neither_a_url_nor_a_table_is_refused() {
-    for (locks, said) in [(json!(5), "invalid value 5"), (json!(["test://host"]), "invalid value (a list)")] {
+    for (locks, expected) in [(json!(5), "invalid value 5"), (json!(["test://host"]), "invalid value (a list)")] {
         for (format, config) in in_each_format(&locks) {
-            let error = fault(format, &config).to_string();
-            assert!(error.contains(said) && error.contains("a table with a url field"), "{error}");
+            let error = config_error(format, &config).to_string();
+            assert!(error.contains(expected) && error.contains("a table with a url field"), "{error}");
         }
     }
     let twice = serde_json::from_str::<LockConfig>(r#"{ "url": "test:", "ttl": "1s", "ttl": "2s" }"#).unwrap();
-    assert!(fault("JSON", &twice).to_string().contains("duplicate field \"ttl\""));
+    assert!(config_error("JSON", &twice).to_string().contains("duplicate field \"ttl\""));
 }
 
 /// Each word accepts the backends that its documentation names, and no others.
