@@ -62,8 +62,8 @@ impl Lockctl {
             // Building the definitions of all subcommands takes as long as the rest of a short run. Only errors and
             // help need them.
             let run = RunArgs::augment_args(Command::new("run").disable_help_flag(true));
-            if let Ok(run) =
-                run.try_get_matches_from(env::args_os().skip(1)).and_then(|found| RunArgs::from_arg_matches(&found))
+            if let Ok(matches) = run.try_get_matches_from(env::args_os().skip(1))
+                && let Ok(run) = RunArgs::from_arg_matches(&matches)
             {
                 return Ok(Task::Run(Box::new(run)));
             }
@@ -164,7 +164,8 @@ mod tests {
         let mut lockctl = Lockctl::command();
         lockctl.build();
         let help = |name| lockctl.find_subcommand(name).unwrap().clone().render_help().to_string();
-        let (all, run) = (lockctl.clone().render_help().to_string(), help("run"));
+        let all = lockctl.clone().render_help().to_string();
+        let run = help("run");
         for (help, task, example) in [
             (&run, "Fail immediately", "lockctl run -n backup -- "),
             (&run, "Wait up to 10 seconds", "lockctl run -w 10 backup -- "),

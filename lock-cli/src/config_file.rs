@@ -28,25 +28,33 @@ pub(crate) struct ConfigFile {
     pub(crate) warnings: Vec<String>,
 }
 
+/// Parses a file in its legacy format, or if that fails, in its detected format.
 pub(crate) fn parse_file(name: &str, text: &str) -> Result<ConfigFile, String> {
-    let parse = |format: Format| format.parse(text).map(|document| (document, format));
-    // Released versions read a file in this format, even if its extension names another one.
-    let released = match name.rsplit_once('.') {
-        _ if text.trim_start().starts_with('{') => Format::Json,
-        Some((_, "yaml" | "yml")) => Format::Yaml,
-        _ => Format::Toml,
-    };
+    let mut format = Format::legacy(name, text);
+    let mut parsed = format.parse(text);
     let detected = Format::detect(name, text);
-    let (mut document, format) = match parse(released) {
-        Err(_) if detected != released => parse(detected)?,
-        result => result?,
-    };
+    if parsed.is_err() && detected != format {
+        format = detected;
+        parsed = format.parse(text);
+    }
+    let mut document = parsed?;
     let warnings = misplaced_fields(&document);
     let section = document.get_mut(SECTION).map(Value::take);
     Ok(ConfigFile { config: section.unwrap_or(document), format, warnings })
 }
 
 impl Format {
+    /// Returns the format in which released versions read a file, even if its extension names another one.
+    fn legacy(name: &str, text: &str) -> Self {
+        if text.trim_start().starts_with('{') {
+            Self::Json
+        } else if name.ends_with(".yaml") || name.ends_with(".yml") {
+            Self::Yaml
+        } else {
+            Self::Toml
+        }
+    }
+
     /// Decides by the extension, or else by the first line that is not a comment.
     fn detect(name: &str, text: &str) -> Self {
         let extension = name.rsplit_once('.').map(|(_, extension)| extension.to_ascii_lowercase());
@@ -58,6 +66,7 @@ impl Format {
         match extension.as_deref() {
             Some("json") => Self::Json,
             Some("yaml" | "yml") => Self::Yaml,
+            // JSON content overrides the extension `.toml`.
             _ if is_json => Self::Json,
             Some("toml") => Self::Toml,
             _ if has_yaml_key || line.starts_with(['{', '%']) || line.starts_with("---") => Self::Yaml,
@@ -67,12 +76,12 @@ impl Format {
 
     /// Parses a whole document.
     fn parse(self, text: &str) -> Result<Value, String> {
-        match self {
+        let parsed = match self {
             Self::Json => parse_json(text).map_err(|error| error.to_string()),
             Self::Yaml => serde_saphyr::from_str(text).map_err(|error| describe_yaml_error(error.without_snippet())),
             Self::Toml => parse_toml(text),
-        }
-        .map_err(|why| format!("invalid {self}: {why}"))
+        };
+        parsed.map_err(|reason| format!("invalid {self}: {reason}"))
     }
 }
 
@@ -98,15 +107,17 @@ fn describe_yaml_error(error: &serde_saphyr::Error) -> String {
         serde_saphyr::Error::UnknownAnchor { .. } => "unknown alias; quote a value that starts with '*'",
         _ => "syntax error",
     };
-    error
-        .location()
-        .map_or_else(|| cause.to_owned(), |at| format!("{cause} in line {}, column {}", at.line(), at.column()))
+    match error.location() {
+        Some(at) => format!("{cause} in line {}, column {}", at.line(), at.column()),
+        None => cause.to_owned(),
+    }
 }
 
 fn parse_toml(text: &str) -> Result<Value, String> {
     let describe = |error: toml::de::Error| {
-        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
-        format!("{} in line {}", error.message(), before.filter(|byte| *byte == b'\n').count() + 1)
+        let offset = error.span().map_or(0, |span| span.start);
+        let line = 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+        format!("{} in line {line}", error.message())
     };
     let document = DeTable::parse(text).map_err(describe)?;
     if !document.get_ref().values().all(|value| is_shallow(value.get_ref(), TOML_DEPTH)) {
@@ -116,8 +127,10 @@ fn parse_toml(text: &str) -> Result<Value, String> {
 }
 
 fn is_shallow(value: &DeValue<'_>, levels: usize) -> bool {
+    if levels == 0 {
+        return false;
+    }
     match value {
-        _ if levels == 0 => false,
         DeValue::Array(items) => items.iter().all(|item| is_shallow(item.get_ref(), levels - 1)),
         DeValue::Table(table) => table.values().all(|item| is_shallow(item.get_ref(), levels - 1)),
         _ => true,
@@ -139,10 +152,13 @@ fn check_duplicates(json: &str) -> serde_json::Result<()> {
         entries.retain(|(key, _)| key == SECTION);
     }
     let mut seen = HashSet::new();
-    match entries.iter().find(|(key, _)| !seen.insert(key)) {
-        Some((key, _)) => Err(Error::custom(format!("duplicate key \"{}\"; keep one of them", excerpt(key)))),
-        None => Ok(()),
+    for (key, _) in &entries {
+        let is_new = seen.insert(key);
+        if !is_new {
+            return Err(Error::custom(format!("duplicate key \"{}\"; keep one of them", excerpt(key))));
+        }
     }
+    Ok(())
 }
 
 /// Collects the entries of an object, including duplicates.

@@ -4,7 +4,7 @@
 //! only if the lock configuration does not set it, or if its value can only be meant for locks.
 use lock_config::unstable::field_names;
 use lock_core::internal::{URL_LIMIT, excerpt, truncate};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// The key under which an application's own settings have the lock configuration.
 pub(crate) const SECTION: &str = "locks";
@@ -14,29 +14,50 @@ const MAX_WARNINGS: usize = 10;
 /// Returns a warning for each misplaced field of a whole document.
 pub(crate) fn misplaced_fields(document: &Value) -> Vec<String> {
     let Some(top) = document.as_object() else { return Vec::new() };
-    let Some(section) = top.get(SECTION) else {
-        let is_ours = |table: &Value| table.get("url").or(table.get("require")).is_some();
-        let keys = top.iter().filter(|(key, value)| is_ours(value) && strsim::osa_distance(&fold(key), SECTION) <= 1);
-        return keys.map(|(key, _)| format!("\"{}\" is ignored; did you mean \"{SECTION}\"?", excerpt(key))).collect();
-    };
+    let Some(section) = top.get(SECTION) else { return misspelled_sections(top) };
     let mut warnings = Vec::new();
-    for (key, value) in top.iter().filter(|(key, value)| *key != SECTION && !value.is_null()) {
-        match resembled_field(key).filter(|field| is_lost(key, field, value, section)) {
-            Some(field) => warnings.push(misplaced(&excerpt(key), key, field)),
-            None => search(&excerpt(key), value, section, &mut warnings),
+    for (key, value) in top {
+        if key == SECTION || value.is_null() {
+            continue;
+        }
+        match resembled_field(key) {
+            Some(field) if is_misplaced(key, field, value, section) => {
+                warnings.push(misplaced(&excerpt(key), key, field));
+            }
+            _ => search(&excerpt(key), value, section, &mut warnings),
+        }
+    }
+    warnings
+}
+
+/// Returns a warning for each table that looks like a lock configuration, and whose key resembles [`SECTION`].
+fn misspelled_sections(top: &Map<String, Value>) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (key, table) in top {
+        let has_lock_fields = table.get("url").is_some() || table.get("require").is_some();
+        if has_lock_fields && strsim::osa_distance(&normalize(key), SECTION) <= 1 {
+            warnings.push(format!("\"{}\" is ignored; did you mean \"{SECTION}\"?", excerpt(key)));
         }
     }
     warnings
 }
 
 /// Returns whether a value beside the section is probably meant for `field`, which the lock configuration then lacks.
-fn is_lost(key: &str, field: &str, value: &Value, section: &Value) -> bool {
-    let own = if field == "url" && section.is_string() { section } else { &section[field] };
-    let has_our_type = !value.is_object() && !value.is_boolean() && (field == "require" || !value.is_array());
-    // A `requires` may list an application's dependencies. Many applications have a `namespace`, and one that followed
-    // the advice would select other locks.
-    let is_plausible = has_our_type && (field != "require" || key == field) && field != "namespace";
-    if is_for_locks(field, value) { own != value } else { own.is_null() && is_plausible }
+fn is_misplaced(key: &str, field: &str, value: &Value, section: &Value) -> bool {
+    let configured = if field == "url" && section.is_string() { section } else { &section[field] };
+    if is_for_locks(field, value) {
+        return configured != value;
+    }
+    if !configured.is_null() || value.is_object() || value.is_boolean() {
+        return false;
+    }
+    match field {
+        // A `requires` may list an application's dependencies.
+        "require" => key == field,
+        // Many applications have a `namespace`, and one that followed the advice would select other locks.
+        "namespace" => false,
+        _ => !value.is_array(),
+    }
 }
 
 /// Returns whether a value cannot be the application's own.
@@ -57,9 +78,14 @@ fn search(path: &str, value: &Value, section: &Value, warnings: &mut Vec<String>
     }
     for (key, value) in value.as_object().into_iter().flatten() {
         let path = truncate(&format!("{path}.{}", excerpt(key)), URL_LIMIT);
-        match resembled_field(key).filter(|field| is_for_locks(field, value) && section[field].is_null()) {
-            Some(field) if warnings.len() < MAX_WARNINGS => warnings.push(misplaced(&path, key, field)),
-            _ => search(&path, value, section, warnings),
+        if let Some(field) = resembled_field(key)
+            && is_for_locks(field, value)
+            && section[field].is_null()
+            && warnings.len() < MAX_WARNINGS
+        {
+            warnings.push(misplaced(&path, key, field));
+        } else {
+            search(&path, value, section, warnings);
         }
     }
 }
@@ -71,27 +97,34 @@ fn misplaced(path: &str, key: &str, field: &str) -> String {
 
 /// Returns a warning for each misspelled field that applies to an overriding URL. Nothing else reads these keys.
 pub(crate) fn misspelled_fields(config: &Value) -> Vec<String> {
-    let warning = |key: &String| {
-        let field = resembled_field(key).filter(|field| field != key && matches!(*field, "namespace" | "require"))?;
-        Some(format!("the configuration's field \"{}\" is ignored; did you mean \"{field}\"?", excerpt(key)))
-    };
-    config.as_object().into_iter().flatten().filter_map(|(key, _)| warning(key)).collect()
+    let Some(table) = config.as_object() else { return Vec::new() };
+    let mut warnings = Vec::new();
+    for key in table.keys() {
+        if let Some(field @ ("namespace" | "require")) = resembled_field(key)
+            && field != key
+        {
+            warnings
+                .push(format!("the configuration's field \"{}\" is ignored; did you mean \"{field}\"?", excerpt(key)));
+        }
+    }
+    warnings
 }
 
 /// Returns the field whose name `key` is, in any case and with any separators, or with one typo.
 fn resembled_field(key: &str) -> Option<&'static str> {
-    let key = match fold(key) {
-        key if matches!(key.as_str(), "requirement" | "requirements") => "require".to_owned(),
-        key => key,
-    };
+    let mut key = normalize(key);
+    if key == "requirement" || key == "requirements" {
+        key = "require".to_owned();
+    }
     field_names().find(|field| {
         // One more letter makes another word of a short name, such as `labels`.
-        let max_extra = usize::from(field.len() > 5);
-        let field = fold(field);
+        let max_extra = if field.len() > 5 { 1 } else { 0 };
+        let field = normalize(field);
         key.len().abs_diff(field.len()) <= max_extra && strsim::osa_distance(&key, &field) <= 1
     })
 }
 
-fn fold(key: &str) -> String {
+/// Removes separators and converts to lower case.
+fn normalize(key: &str) -> String {
     key.replace(['_', '-', ' '], "").to_lowercase()
 }

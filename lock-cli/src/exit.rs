@@ -1,3 +1,4 @@
+//! lockctl's exit statuses, its failures, and its messages on standard error.
 use std::fmt;
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -28,35 +29,35 @@ pub(crate) struct Status(u8);
 
 impl Status {
     pub(crate) const DONE: Self = Self(0);
-    /// Locks work, but promise less than they could.
+    /// Locks work, but a check produced a warning.
     pub(crate) const WARNED: Self = Self(1);
-    /// The command line, or a name in it, is wrong.
+    /// The command line, or a name in it, is invalid.
     pub(crate) const USAGE: Self = Self(64);
     /// The service could not be reached.
     pub(crate) const UNAVAILABLE: Self = Self(69);
     /// While the command ran, the lock was lost, or it was no longer certain that it was held.
     pub(crate) const LOST: Self = Self(70);
-    /// The operating system refused what lockctl needs.
+    /// A system call failed.
     pub(crate) const SYSTEM: Self = Self(71);
-    /// Somebody else has the lock.
+    /// Another client holds the lock.
     pub(crate) const CONTENDED: Self = Self(75);
-    /// The service answered against its protocol.
+    /// The service's response violated its protocol.
     pub(crate) const PROTOCOL: Self = Self(76);
-    /// The service refused.
+    /// The service denied access.
     pub(crate) const DENIED: Self = Self(77);
-    /// The URL or a setting is wrong.
+    /// The URL or a setting is invalid.
     pub(crate) const CONFIG: Self = Self(78);
-    /// The command can't be executed. Shells use the same status.
+    /// The command cannot be executed. Shells use the same status.
     const NOT_EXECUTABLE: Self = Self(126);
     /// There is no such command. Shells use the same status.
     const NOT_FOUND: Self = Self(127);
 
-    /// A status that the user or the command has chosen.
+    /// Returns a status that the user or the command has chosen.
     pub(crate) fn wanted(status: u8) -> Self {
         Self(status)
     }
 
-    /// The status for an error of the library.
+    /// Returns the status for an error of the library.
     pub(crate) fn of(kind: ErrorKind) -> Self {
         match kind {
             ErrorKind::Timeout => Self::CONTENDED,
@@ -69,12 +70,12 @@ impl Status {
         }
     }
 
-    /// The status for a command that could not be started.
+    /// Returns the status for a command that could not be started.
     pub(crate) fn of_start(error: &io::Error) -> Self {
         if error.kind() == io::ErrorKind::NotFound { Self::NOT_FOUND } else { Self::NOT_EXECUTABLE }
     }
 
-    /// The status for an end by `signal`.
+    /// Returns the status for termination by `signal`.
     pub(crate) fn of_signal(signal: i32) -> Self {
         Self(128 + u8::try_from(signal).unwrap_or(0))
     }
@@ -92,7 +93,7 @@ impl From<Status> for ExitCode {
     }
 }
 
-/// Why lockctl has failed: one line for people, and the status for scripts.
+/// Why lockctl has failed: a one-line message, and the exit status.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) status: Status,
@@ -104,7 +105,7 @@ impl Failure {
         Self { status, message: message.into() }
     }
 
-    /// The operating system refused `what`.
+    /// Returns the failure for an operating system error. `what` describes the operation that failed.
     pub(crate) fn system(what: &str, error: &io::Error) -> Self {
         Self::new(Status::SYSTEM, format!("{what}: {error}"))
     }
@@ -124,7 +125,7 @@ pub(crate) fn be_quiet() {
     IS_QUIET.store(true, Ordering::Relaxed);
 }
 
-/// Whether messages are turned off.
+/// Returns whether messages are turned off.
 pub(crate) fn is_quiet() -> bool {
     IS_QUIET.load(Ordering::Relaxed)
 }
@@ -145,7 +146,7 @@ pub(crate) fn log_step(message: impl FnOnce() -> String) {
     }
 }
 
-/// Says something on standard error, which may be closed.
+/// Prints a message on standard error, which may be closed.
 pub(crate) fn say(message: impl fmt::Display) {
     if !is_quiet() {
         // In one write, since other processes share the stream.

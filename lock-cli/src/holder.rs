@@ -1,4 +1,4 @@
-//! How a holder is shown.
+//! Formats a holder as text or JSON.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use lock_core::internal::{printable, quoted, truncate};
 use lock_core::{Clock, Holder, Mode};
 use serde_json::{Value, json};
 
-/// A holder as JSON, with the names of its fields. What the service can't tell is null.
+/// Returns a holder as JSON. A field that the service does not report is null.
 pub(crate) fn to_json(holder: &Holder) -> Value {
     json!(holder)
 }
@@ -20,38 +20,57 @@ pub(crate) fn lock_to_json(holders: &[Holder]) -> Value {
     lock
 }
 
-/// Returns who it is: `pid 15037 on app-3 ("reindex orders")`.
+/// Returns the holder's identity: `pid 15037 on app-3 ("reindex orders")`.
 pub(crate) fn identify(holder: &Holder) -> String {
     let mut words = Vec::new();
-    words.extend(holder.pid.map(|pid| format!("pid {pid}")));
-    words.extend(holder.host.as_deref().filter(|host| !host.is_empty()).map(|host| format!("on {}", field(host))));
-    words.extend(holder.label.as_deref().map(|label| format!("(\"{}\")", field(label))));
+    if let Some(pid) = holder.pid {
+        words.push(format!("pid {pid}"));
+    }
+    if let Some(host) = holder.host.as_deref()
+        && !host.is_empty()
+    {
+        words.push(format!("on {}", field(host)));
+    }
+    if let Some(label) = holder.label.as_deref() {
+        words.push(format!("(\"{}\")", field(label)));
+    }
     if words.is_empty() {
         words.push(format!("owner {}", field(&holder.owner)));
     }
     words.join(" ")
 }
 
-/// Returns who it is and for how long: `pid 15037 on app-3 ("reindex orders") for 2m13s`.
+/// Returns the holder's identity and age: `pid 15037 on app-3 ("reindex orders") for 2m13s`.
 pub(crate) fn describe(holder: &Holder) -> String {
     let mut text = identify(holder);
     if holder.mode == Mode::Shared {
         text += " in shared mode";
     }
-    text.extend(age(holder).map(|age| format!(" for {}", in_short(age))));
-    text.extend(holder.only_on.map(|service| format!(", only on the {service}")));
+    if let Some(age) = age(holder) {
+        text += &format!(" for {}", in_short(age));
+    }
+    if let Some(service) = holder.only_on {
+        text += &format!(", only on the {service}");
+    }
     text
 }
 
 /// Like [`describe`], with the fencing token.
 pub(crate) fn describe_with_token(holder: &Holder) -> String {
-    describe(holder) + &holder.token.map(|token| format!("; fencing token {token}")).unwrap_or_default()
+    let mut text = describe(holder);
+    if let Some(token) = holder.token {
+        text += &format!("; fencing token {token}");
+    }
+    text
 }
 
 /// Returns the line that `inspect` prints for a holder.
 pub(crate) fn describe_lock(holder: &Holder) -> String {
-    let expiry = holder.remaining.map(|left| format!("; expires in {} unless extended", in_short(left)));
-    format!("{} is held by {}{}", quoted(holder.name.as_str()), describe_with_token(holder), expiry.unwrap_or_default())
+    let mut text = format!("{} is held by {}", quoted(holder.name.as_str()), describe_with_token(holder));
+    if let Some(remaining) = holder.remaining {
+        text += &format!("; expires in {} unless extended", in_short(remaining));
+    }
+    text
 }
 
 /// Returns the time since the grant. It compares two hosts' clocks, of which one may be ahead.
@@ -59,7 +78,7 @@ pub(crate) fn age(holder: &Holder) -> Option<Duration> {
     holder.since.map(|since| Clock::wall().duration_since(since).unwrap_or_default())
 }
 
-/// A time for people, with its two largest units: `2m13s`.
+/// Formats a duration with its two largest units: `2m13s`.
 pub(crate) fn in_short(time: Duration) -> String {
     let seconds = format_duration(Duration::from_secs(time.as_secs())).to_string();
     seconds.split(' ').take(2).collect()
@@ -79,7 +98,7 @@ pub(crate) fn to_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Nobody reads nanoseconds.
+/// Rounds down to whole milliseconds, for display.
 pub(crate) fn rounded(duration: Duration) -> Duration {
     Duration::from_millis(to_millis(duration))
 }

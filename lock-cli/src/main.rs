@@ -10,7 +10,8 @@ fn main() -> ExitCode {
     lock_cli::main_with(Schemes::builtin().with("file", file))
 }
 
-/// lockctl has only one lock, and if a disk does not answer, its watchdog still looks after the command.
+/// Makes file system calls on the runtime's thread. lockctl has only one lock, and if a disk hangs, its watchdog still
+/// supervises the command.
 fn file(url: &LockUrl) -> Result<FileBackend> {
     Ok(FileBackend::new(FileConfig::from_url(url)?.with_calls_in_place(true)))
 }

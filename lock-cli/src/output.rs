@@ -1,3 +1,4 @@
+//! Writes results to standard output.
 use std::future::pending;
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
@@ -12,7 +13,7 @@ use tokio::sync::oneshot;
 
 use crate::exit::Failure;
 
-/// Writes a result to standard output. It is no error if the reader has closed it.
+/// Writes a result to standard output. It is not an error if the reader has closed it.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
     print_while_read(text).map(drop)
 }
@@ -31,7 +32,8 @@ pub(crate) async fn reader_has_gone() {
     let (sender, has_gone) = oneshot::channel();
     // Without requested events, poll returns only for an error or a hangup. On macOS it never returns.
     let _ = thread::Builder::new().spawn(move || {
-        if retry_on_intr(|| poll(&mut [PollFd::new(&io::stdout(), PollFlags::empty())], None)).is_ok() {
+        let polled = retry_on_intr(|| poll(&mut [PollFd::new(&io::stdout(), PollFlags::empty())], None));
+        if polled.is_ok() {
             let _ = sender.send(());
         }
     });
@@ -40,7 +42,7 @@ pub(crate) async fn reader_has_gone() {
     }
 }
 
-/// Writes a result as JSON, for people too.
+/// Writes a result as indented JSON.
 pub(crate) fn print_json(value: &Value) -> Result<(), Failure> {
     print(&escape_json(&format!("{value:#}\n")))
 }
@@ -61,10 +63,13 @@ pub(crate) fn escape_json(json: &str) -> String {
 
 /// Returns the width of standard output, if that is a terminal.
 pub(crate) fn terminal_width() -> Option<usize> {
-    io::stdout().is_terminal().then(|| width_of(io::stdout()))
+    if io::stdout().is_terminal() { Some(width_of(io::stdout())) } else { None }
 }
 
 /// Returns the number of columns of a terminal, or 80 if it reports none.
 pub(crate) fn width_of(terminal: impl AsFd) -> usize {
-    tcgetwinsize(terminal).ok().map(|size| usize::from(size.ws_col)).filter(|width| *width > 0).unwrap_or(80)
+    match tcgetwinsize(terminal) {
+        Ok(size) if size.ws_col > 0 => usize::from(size.ws_col),
+        _ => 80,
+    }
 }

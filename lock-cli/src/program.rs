@@ -1,3 +1,4 @@
+//! The entry point: selects the role of this process, parses the command line and runs the subcommand.
 use std::env;
 use std::io;
 use std::process::ExitCode;
@@ -38,33 +39,35 @@ pub fn main_with(schemes: Schemes) -> ExitCode {
     if env::args_os().next().is_some_and(|name| name == NAME) {
         let watched =
             watch_over().map_err(|error| Failure::system("the watchdog cannot supervise the command", &error));
-        return ended(watched.map(|()| Status::DONE.into()));
+        return exit_code(watched.map(|()| Status::DONE.into()));
     }
-    if let Err(failure) = open_files::reserve(if Lockctl::is_run() { FOR_RUN } else { FOR_RUNTIME }) {
-        return ended(Err(failure));
+    let needed_files = if Lockctl::is_run() { FOR_RUN } else { FOR_RUNTIME };
+    if let Err(failure) = open_files::reserve(needed_files) {
+        return exit_code(Err(failure));
     }
     let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return ended(Err(Failure::system("cannot start the async runtime", &error))),
+        Err(error) => return exit_code(Err(Failure::system("cannot start the async runtime", &error))),
     };
-    // It gets ready while the command line is read and the lock is taken, which takes just as long.
-    let command = Lockctl::is_run().then(|| runtime.block_on(async { Watchdog::new() }));
-    let done = match (Lockctl::parse_task(), command) {
-        (Ok(task), command) => perform(task, command, &schemes, &runtime),
-        (Err(answer), command) => {
-            if let Some(Ok(command)) = command {
-                command.dismiss();
+    // The watchdog starts while lockctl parses the command line and acquires the lock, which takes about as long.
+    let watchdog = if Lockctl::is_run() { Some(runtime.block_on(async { Watchdog::new() })) } else { None };
+    let result = match Lockctl::parse_task() {
+        Ok(task) => perform(task, watchdog, &schemes, &runtime),
+        Err(error) => {
+            if let Some(Ok(watchdog)) = watchdog {
+                watchdog.dismiss();
             }
-            Ok(usage::report(answer).into())
+            Ok(usage::report(error).into())
         }
     };
-    // It ends sooner with the process, even if a call hangs, on a disk for example.
+    // Dropping the runtime would delay the exit, and would wait for a call that hangs, on a disk for example.
     std::mem::forget(runtime);
-    ended(done)
+    exit_code(result)
 }
 
-fn ended(done: Result<ExitCode, Failure>) -> ExitCode {
-    done.unwrap_or_else(|failure| {
+/// Prints the failure, if any, and returns the exit status.
+fn exit_code(result: Result<ExitCode, Failure>) -> ExitCode {
+    result.unwrap_or_else(|failure| {
         say(failure.message);
         failure.status.into()
     })
@@ -72,15 +75,17 @@ fn ended(done: Result<ExitCode, Failure>) -> ExitCode {
 
 fn perform(
     task: Task,
-    command: Option<io::Result<Watchdog>>,
+    watchdog: Option<io::Result<Watchdog>>,
     schemes: &Schemes,
     runtime: &Runtime,
 ) -> Result<ExitCode, Failure> {
     let status = match task {
         #[cfg(feature = "conformance")]
-        // It has runtimes of its own.
+        // The suite creates its own runtimes, so it cannot run inside this one.
         Task::Conformance(args) => return conformance::conformance(&args, schemes, runtime),
-        Task::Run(args) => runtime.block_on(async { run(&args, schemes, command.unwrap_or_else(Watchdog::new)).await }),
+        Task::Run(args) => {
+            runtime.block_on(async { run(&args, schemes, watchdog.unwrap_or_else(Watchdog::new)).await })
+        }
         Task::Inspect(args) => runtime.block_on(inspect(args, schemes)),
         Task::List(args) => runtime.block_on(list(&args, schemes)),
         Task::Release(args) => runtime.block_on(release(args, schemes)),

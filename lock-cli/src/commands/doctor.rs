@@ -1,3 +1,4 @@
+//! `lockctl doctor`.
 use lock_config::Schemes;
 use lock_core::internal::printable;
 use lock_core::{Error, ErrorKind, Finding, Level};
@@ -27,7 +28,7 @@ pub(crate) struct DoctorArgs {
     json: bool,
 }
 
-/// Shows whether a service is fit for locks, and what to do if it is not.
+/// Runs the preflight checks, and prints each finding with its remedy.
 pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Status, Failure> {
     let service = Service::find(&args.service, schemes)?;
     let locks = service.open(schemes)?;
@@ -66,7 +67,7 @@ fn status(findings: Vec<Finding>) -> Status {
 }
 
 fn to_json(service: &str, findings: &[Finding]) -> Value {
-    let each = findings.iter().map(|finding| {
+    let entries = findings.iter().map(|finding| {
         json!({
             "level": finding.level.to_string(),
             "check": finding.check,
@@ -75,10 +76,10 @@ fn to_json(service: &str, findings: &[Finding]) -> Value {
             "remedy": remedy(finding),
         })
     });
-    json!({ "service": service, "level": worst(findings).to_string(), "findings": each.collect::<Value>() })
+    json!({ "service": service, "level": worst(findings).to_string(), "findings": entries.collect::<Value>() })
 }
 
-/// One line for what was found, and one each for what it means and how to mend it.
+/// Returns a line for each finding, followed by lines for its impact and its fix.
 fn to_text(service: &str, findings: &[Finding]) -> String {
     let mut text = format!("{service}\n\n");
     for finding in findings {
@@ -91,17 +92,18 @@ fn to_text(service: &str, findings: &[Finding]) -> String {
             }
         }
     }
-    text + match worst(findings) {
+    let summary = match worst(findings) {
         Level::Good | Level::Note => "\nThe service passed the preflight checks.\n",
         Level::Warning if findings.iter().any(|finding| finding.blocks_grants) => {
             "\nThe service passed the preflight checks with warnings, but no lock can be acquired at present.\n"
         }
         Level::Warning => "\nThe service passed the preflight checks with warnings; see the impact of each.\n",
         _ => "\nThe service failed the preflight checks: some or all locks cannot be used.\n",
-    }
+    };
+    text + summary
 }
 
-/// What a finding means for locks. A refusal that does not say so means that locks don't work.
+/// Returns the impact of a finding. A refusal that states none means that locks cannot be acquired.
 fn consequence(finding: &Finding) -> &str {
     match finding.consequence.as_str() {
         "" if finding.level == Level::Refused => "locks cannot be acquired",
@@ -109,7 +111,7 @@ fn consequence(finding: &Finding) -> &str {
     }
 }
 
-/// What to do about a finding. Most refusals come from the service, which names no remedy.
+/// Returns the fix for a finding. Most refusals come from the service, which names no remedy.
 fn remedy(finding: &Finding) -> &str {
     match (finding.remedy.as_str(), finding.error.as_ref().map(Error::kind)) {
         ("", Some(ErrorKind::Unavailable)) => {

@@ -1,3 +1,4 @@
+//! `lockctl inspect`.
 use std::future::pending;
 use std::time::SystemTime;
 
@@ -94,7 +95,7 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
 /// Shows the lock, the semaphore and the periodic job of this name.
 async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &InspectArgs) -> Result<(), Failure> {
     let holders = lock.holders().await?;
-    // Before further requests, which may be slow.
+    // Print the holders now, since the other requests may be slow.
     print(&describe_holders(&holders))?;
     let (waiters, permits, period, mark) = tokio::join!(
         lock.waiters(),
@@ -119,13 +120,15 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
     if let Ok(Some(status)) = mark {
         print(&describe_takeover(&args.name, &status, !holders.is_empty()))?;
     }
-    match optional("last period", period) {
-        Some(start) if start.is_some() || args.job.is_some() => print(&describe_period(args, start)),
-        _ => Ok(()),
+    if let Some(start) = optional("last period", period)
+        && (start.is_some() || args.job.is_some())
+    {
+        print(&describe_period(args, start))?;
     }
+    Ok(())
 }
 
-/// Says so if the output may lack waiters. `error` is that of reading the queue.
+/// Prints a message if the output may lack waiters. `error` is that of reading the queue.
 fn report_hidden_waiters(locks: &LockClient, error: Option<Error>) {
     match error {
         Some(error) => say(format_args!("the waiters are unknown: {error}")),
@@ -167,8 +170,14 @@ fn describe_holders(holders: &[Holder]) -> String {
 }
 
 fn describe_waiters(waiters: &[Holder]) -> String {
-    let heading = (!waiters.is_empty()).then(|| format!("{}:\n", count(waiters.len(), "waiter")));
-    heading.into_iter().chain(waiters.iter().map(|waiter| format!("  {}\n", holder::describe(waiter)))).collect()
+    if waiters.is_empty() {
+        return String::new();
+    }
+    let mut text = format!("{}:\n", count(waiters.len(), "waiter"));
+    for waiter in waiters {
+        text += &format!("  {}\n", holder::describe(waiter));
+    }
+    text
 }
 
 fn describe_takeover(name: &str, status: &TakeoverStatus, is_held: bool) -> String {
@@ -220,12 +229,15 @@ async fn follow(lock: &Lock, service: &Service, is_json: bool) -> Result<(), Fai
             Leader::Unknown(error) => return Err(error.into()),
             _ => continue,
         };
-        let line = match error {
-            _ if is_json => escape_json(&json!({ "state": state, "holder": holder, "error": error }).to_string()),
-            Some(error) => format!("{} is in an unknown state: {error}", quoted(name)),
-            None => describe(name, holder.as_ref()),
+        let line = if is_json {
+            escape_json(&json!({ "state": state, "holder": holder, "error": error }).to_string())
+        } else if let Some(error) = error {
+            format!("{} is in an unknown state: {error}", quoted(name))
+        } else {
+            describe(name, holder.as_ref())
         };
-        if !print_while_read(&format!("{line}\n"))? {
+        let has_reader = print_while_read(&format!("{line}\n"))?;
+        if !has_reader {
             break;
         }
     }

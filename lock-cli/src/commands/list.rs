@@ -1,3 +1,4 @@
+//! `lockctl list`.
 use futures_util::{StreamExt, TryStreamExt, stream};
 use humantime::format_duration;
 use lock_config::Schemes;
@@ -48,7 +49,11 @@ pub(crate) async fn list(args: &ListArgs, schemes: &Schemes) -> Result<Status, F
         service.report_missing_path();
     } else {
         let holders = held.concat();
-        print(&terminal_width().map_or_else(|| full_table(&holders), |width| fitted_table(&holders, width)))?;
+        let text = match terminal_width() {
+            Some(width) => fitted_table(&holders, width),
+            None => full_table(&holders),
+        };
+        print(&text)?;
     }
     Ok(Status::DONE)
 }
@@ -84,6 +89,10 @@ fn full_table(holders: &[Holder]) -> String {
 /// Returns a table of at most `width` columns, which cuts nothing. If it is too wide, each holder moves below its row,
 /// and a name that still does not fit moves above it.
 fn fitted_table(holders: &[Holder], width: usize) -> String {
+    // The indexes of the first and the last column.
+    const NAME: usize = 0;
+    const HOLDER: usize = 5;
+
     let mut rows = rows(["NAME", "TOKEN", "MODE", "HELD", "EXPIRES", "HOLDER"], holders, |holder| {
         [
             Some(printable(holder.name.as_str())),
@@ -99,16 +108,20 @@ fn fitted_table(holders: &[Holder], width: usize) -> String {
     if widths.iter().map(|width| width + GAP).sum::<usize>() - GAP <= width {
         return table(&rows) + &legend;
     }
-    let room = width.saturating_sub(widths[1..5].iter().map(|width| width + GAP).sum());
-    widths[0] = rows.iter().map(|row| row[0].width()).filter(|name| *name <= room).max().unwrap_or(0);
+    let name_room = width.saturating_sub(widths[NAME + 1..HOLDER].iter().map(|width| width + GAP).sum());
+    widths[NAME] = rows.iter().map(|row| row[NAME].width()).filter(|name| *name <= name_room).max().unwrap_or(0);
     let mut text = String::new();
     for (index, row) in rows.iter_mut().enumerate() {
-        let holder = row.pop().filter(|_| index > 0);
-        if row[0].width() > room {
-            text += &split(&std::mem::take(&mut row[0]), width);
+        let is_heading = index == 0;
+        let holder = row.remove(HOLDER);
+        if row[NAME].width() > name_room {
+            text += &split(&row[NAME], width);
+            row[NAME].clear();
         }
         text += &line(row, &widths);
-        text.extend(holder.map(|holder| wrap("  by ", &holder, Some(width))));
+        if !is_heading {
+            text += &wrap("  by ", &holder, Some(width));
+        }
     }
     text + &legend
 }

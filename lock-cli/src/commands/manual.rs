@@ -1,4 +1,4 @@
-//! What lockctl prints from its own definition.
+//! `lockctl completions`, `man` and `help`, which are generated from the definition of the command line.
 
 use std::io;
 
@@ -21,7 +21,7 @@ pub(crate) fn completions(args: &CompletionsArgs) -> Result<Status, Failure> {
 /// Prints a page of the manual.
 pub(crate) fn man(args: &ManArgs) -> Result<Status, Failure> {
     let page = definition(args.command.as_deref())?;
-    let text = written(&page).map_err(|error| Failure::system("cannot render the man page", &error))?;
+    let text = render_page(&page).map_err(|error| Failure::system("cannot render the man page", &error))?;
     print_bytes(&text)
 }
 
@@ -42,9 +42,10 @@ fn definition(subcommand: Option<&str>) -> Result<Command, Failure> {
     })
 }
 
-/// Text that is set in lines stays as it is. Otherwise a page would run them together.
-fn written(command: &Command) -> io::Result<Vec<u8>> {
-    let (man, mut text) = (Man::new(command.clone()), Vec::new());
+/// Renders a man page. The exit statuses and examples keep their line breaks, which roff would otherwise remove.
+fn render_page(command: &Command) -> io::Result<Vec<u8>> {
+    let man = Man::new(command.clone());
+    let mut text = Vec::new();
     man.render_title(&mut text)?;
     man.render_name_section(&mut text)?;
     man.render_synopsis_section(&mut text)?;

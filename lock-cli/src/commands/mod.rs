@@ -1,4 +1,4 @@
-//! The other commands of lockctl, a file for each.
+//! The subcommands of lockctl other than `run` and `migrate`, with a module for each.
 
 pub(crate) mod backends;
 #[cfg(feature = "conformance")]

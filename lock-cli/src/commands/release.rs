@@ -1,3 +1,4 @@
+//! `lockctl release`.
 use std::time::Duration;
 
 use lock_config::Schemes;
@@ -57,14 +58,19 @@ pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Stat
     let removed = force_release(&lock, args.if_token).await?;
     if let Some(removed) = &removed
         && locks.capabilities().loss == Notice::Poll
-        && !has_open_mark(&locks, &args.name).await
+        && !has_pending_takeover_delay(&locks, &args.name).await
     {
         warn(&describe_overlap(removed));
     }
     let holders = read_holders(&lock).await;
     if args.json {
         let released = removed.is_some();
-        let removed = Some(removed.unwrap_or_default()).filter(|removed| !released || !removed.is_empty());
+        let removed = match removed {
+            None => Some(Vec::new()),
+            // Null means that the lock was released, but its former holder is unknown.
+            Some(removed) if removed.is_empty() => None,
+            Some(removed) => Some(removed),
+        };
         print_json(&json!({ "name": args.name, "released": released, "removed": removed, "holders": holders }))?;
         return Ok(Status::DONE);
     }
@@ -84,24 +90,29 @@ async fn force_release(lock: &Lock, only: Option<FencingToken>) -> lock_core::Re
         holders.retain(|holder| holder.token == only);
     } else if let [Holder { token: token @ Some(_), mode: Mode::Exclusive, .. }] = holders[..] {
         // The token proves which holder was removed, since the lock may have changed hands after the read.
-        if lock.force_release(token).await? == Release::Released {
+        let outcome = lock.force_release(token).await?;
+        if outcome == Release::Released {
             return Ok(Some(holders));
         }
         holders.clear();
     }
-    Ok((lock.force_release(only).await? == Release::Released).then_some(holders))
+    let outcome = lock.force_release(only).await?;
+    if outcome == Release::Released { Ok(Some(holders)) } else { Ok(None) }
 }
 
+/// Returns `None` if the read fails or times out.
 async fn read_holders(lock: &Lock) -> Option<Vec<Holder>> {
-    timeout(READ_TIMEOUT, lock.holders()).await.ok()?.ok()
+    let response = timeout(READ_TIMEOUT, lock.holders()).await.ok()?;
+    response.ok()
 }
 
 /// Returns whether the former holder has a takeover delay, which the next one waits for.
-async fn has_open_mark(locks: &LockClient, name: &str) -> bool {
-    matches!(timeout(READ_TIMEOUT, locks.takeover_status(name)).await, Ok(Ok(Some(status))) if !status.was_released)
+async fn has_pending_takeover_delay(locks: &LockClient, name: &str) -> bool {
+    let Ok(response) = timeout(READ_TIMEOUT, locks.takeover_status(name)).await else { return false };
+    matches!(response, Ok(Some(status)) if !status.was_released)
 }
 
-/// Says how long the `removed` holders can keep running, if the service does not notify them.
+/// Describes how long the `removed` holders can keep running, if the service does not notify them.
 fn describe_overlap(removed: &[Holder]) -> String {
     // The time is shown in whole seconds, and must not be understated.
     let longest = removed.iter().filter_map(|holder| holder.remaining).max().map(|left| left + Duration::from_secs(1));
@@ -118,11 +129,12 @@ fn describe(args: &ReleaseArgs, removed: Option<&[Holder]>, holders: Option<&[Ho
     let lines = |verb: &str, holders: &[Holder]| {
         String::from_iter(holders.iter().map(|holder| format!("{name} {verb} by {}\n", describe_with_token(holder))))
     };
-    let outcome = match (removed, args.if_token, holders) {
-        (Some([]), ..) => format!("{name} was force-released; its former holder is unknown\n"),
-        (Some(removed), ..) => format!("{name} was force-released\n{}", lines("was held", removed)),
-        (None, None, _) | (None, _, Some([])) => format!("{name} was not held\n"),
-        (None, Some(token), _) => format!("{name} was not released: no holder has fencing token {token}\n"),
+    let is_free = holders.is_some_and(<[Holder]>::is_empty);
+    let outcome = match (removed, args.if_token) {
+        (Some([]), _) => format!("{name} was force-released; its former holder is unknown\n"),
+        (Some(removed), _) => format!("{name} was force-released\n{}", lines("was held", removed)),
+        (None, Some(token)) if !is_free => format!("{name} was not released: no holder has fencing token {token}\n"),
+        (None, _) => format!("{name} was not held\n"),
     };
     outcome + &lines("is now held", holders.unwrap_or_default())
 }

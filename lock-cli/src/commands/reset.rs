@@ -1,3 +1,4 @@
+//! `lockctl reset`.
 use humantime::format_rfc3339_seconds;
 use lock_config::Schemes;
 use lock_core::ErrorKind;
@@ -33,6 +34,7 @@ pub(crate) async fn reset(args: &ResetArgs, schemes: &Schemes) -> Result<Status,
     let locks = Service::find(&args.service, schemes)?.open(schemes)?;
     let lock = job::with_job(locks.lock(args.name.as_str()), args.job.as_deref());
     let is_mark = args.name.starts_with(TAKEOVER_MARK_PREFIX);
+    // A takeover mark is stored like a period, and is deleted even if it cannot be read.
     let outcome = match lock.last_period().await {
         Ok(None) if is_mark => "does not exist".to_owned(),
         _ if is_mark => "was deleted".to_owned(),

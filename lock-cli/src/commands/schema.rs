@@ -1,3 +1,4 @@
+//! `lockctl schema`.
 use lock_config::Schemes;
 
 use crate::exit::{Failure, Status};

@@ -1,3 +1,4 @@
+//! `lockctl token-offset`.
 use std::time::Duration;
 
 use lock_config::Schemes;
@@ -8,9 +9,11 @@ use crate::exit::{Failure, Status};
 use crate::output::print;
 use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
 
-/// The trial lock, and how long to wait if somebody else has just taken it.
+/// The lock that is acquired to read a fencing token.
 const NAME: &str = "lockctl/token-offset";
-const PATIENCE: Duration = Duration::from_secs(10);
+
+/// How long to wait if another client holds that lock.
+const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const TOKEN_OFFSET_EXAMPLE: &str = "\
 Example:
@@ -42,21 +45,21 @@ pub(crate) struct TokenOffsetArgs {
     service: ServiceArgs,
 }
 
-/// Prints the `token_offset` with which fencing tokens go on rising when locks move from one service to another.
+/// Prints the `token_offset` with which fencing tokens keep increasing when locks move from one service to another.
 pub(crate) async fn token_offset(args: &TokenOffsetArgs, schemes: &Schemes) -> Result<Status, Failure> {
     let service = Service::find(&args.service, schemes)?;
-    let old = token(&service, schemes).await?;
-    let new = token(&service.with_url(&args.to), schemes).await?;
+    let old = next_token(&service, schemes).await?;
+    let new = next_token(&service.with_url(&args.to), schemes).await?;
     let offset = offset_between(old, new)?;
     print(&format!("{offset}\n"))?;
     Ok(Status::DONE)
 }
 
-/// The token of the next lock.
-async fn token(service: &Service, schemes: &Schemes) -> Result<FencingToken, Failure> {
+/// Acquires a lock, and returns its fencing token.
+async fn next_token(service: &Service, schemes: &Schemes) -> Result<FencingToken, Failure> {
     let locks = service.connect(schemes).await?;
-    let token = locks.lock(NAME).wait(PATIENCE).acquire().await.map(|guard| guard.token());
-    // That gives the lock back too.
+    let token = locks.lock(NAME).wait(ACQUIRE_TIMEOUT).acquire().await.map(|guard| guard.token());
+    // Closing also releases the lock.
     locks.close(CLOSE_WITHIN).await;
     Ok(token?)
 }

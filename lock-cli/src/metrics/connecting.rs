@@ -9,6 +9,7 @@ use crate::exit::{Failure, Status};
 /// A run that is connecting. Dropping it records an acquisition, unless it has connected.
 pub(crate) struct Connecting {
     lock: String,
+    /// The outcome to record, or `None` once the run has connected.
     outcome: Option<&'static str>,
 }
 
@@ -25,8 +26,11 @@ impl Connecting {
     }
 
     pub(crate) fn finish(mut self, failure: Option<&Failure>) {
-        self.outcome =
-            failure.map(|failure| if failure.status == Status::UNAVAILABLE { "unavailable" } else { "error" });
+        self.outcome = match failure {
+            None => None,
+            Some(failure) if failure.status == Status::UNAVAILABLE => Some("unavailable"),
+            Some(_) => Some("error"),
+        };
     }
 }
 

@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-/// Far more than the metrics of one lock take.
+/// Far more than the metrics of one lock need.
 const SIZE_LIMIT: u64 = 1 << 20;
 
 pub(super) struct MetricsFile {
@@ -30,8 +30,11 @@ impl MetricsFile {
         if current.is_empty() {
             return Ok(());
         }
-        let directory = self.path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."));
-        // Overlapping runs of a job take turns. The file itself cannot be locked, since it is replaced.
+        let directory = match self.path.parent() {
+            Some(parent) if parent != Path::new("") => parent,
+            _ => Path::new("."),
+        };
+        // This serializes overlapping runs of a job. The file itself cannot be locked, since it is replaced.
         let directory = File::open(directory)?;
         directory.lock()?;
         let merged = merge(&self.read()?, &self.included, current);
@@ -53,8 +56,10 @@ impl MetricsFile {
         let is_own = |line: &str| {
             ["lock_", "# HELP lock_", "# TYPE lock_"].iter().any(|start| line.starts_with(start)) || line.is_empty()
         };
-        let text = String::from_utf8(bytes).ok().filter(|text| text.lines().all(is_own));
-        text.ok_or_else(|| io::Error::other("the file contains data other than lock metrics; use a dedicated file"))
+        match String::from_utf8(bytes) {
+            Ok(text) if text.lines().all(is_own) => Ok(text),
+            _ => Err(io::Error::other("the file contains data other than lock metrics; use a dedicated file")),
+        }
     }
 
     fn replace(&self, text: &str) -> io::Result<()> {
@@ -69,7 +74,10 @@ impl MetricsFile {
             file.write_all(text.as_bytes())?;
             fs::rename(&temporary, &self.path)
         });
-        written.inspect_err(|_| drop(fs::remove_file(&temporary)))
+        if written.is_err() {
+            let _ = fs::remove_file(&temporary);
+        }
+        written
     }
 }
 
@@ -83,12 +91,17 @@ fn merge(stored: &str, included: &str, current: &str) -> String {
         .filter_map(sample)
         .any(|(series, count)| series.contains("outcome=\"acquired\"") && count > 0.0);
     let mut is_gauge = false;
-    let lines = current.lines().map(|line| {
+    let mut text = String::new();
+    for line in current.lines() {
         if line.starts_with("# TYPE ") {
             is_gauge = line.ends_with(" gauge");
         }
-        let Some((series, value)) = sample(line) else { return format!("{line}\n") };
-        let [stored, included] = [&stored, &included].map(|samples| samples.get(series).copied().unwrap_or(0.0));
+        let Some((series, value)) = sample(line) else {
+            text += &format!("{line}\n");
+            continue;
+        };
+        let stored = stored.get(series).copied().unwrap_or(0.0);
+        let included = included.get(series).copied().unwrap_or(0.0);
         let merged = if !is_gauge {
             value + (stored - included).max(0.0)
         } else if has_acquired || value != 0.0 || included != 0.0 {
@@ -96,15 +109,19 @@ fn merge(stored: &str, included: &str, current: &str) -> String {
         } else {
             stored
         };
-        format!("{series} {merged}\n")
-    });
-    lines.collect()
+        text += &format!("{series} {merged}\n");
+    }
+    text
 }
 
-/// Splits a line into its series and its value.
+/// Splits a line into its series and its value. Returns `None` for a comment, or if there is no finite value.
 fn sample(line: &str) -> Option<(&str, f64)> {
-    let (series, value) = line.rsplit_once(' ').filter(|_| !line.starts_with('#'))?;
-    Some((series, value.parse().ok().filter(|value: &f64| value.is_finite())?))
+    if line.starts_with('#') {
+        return None;
+    }
+    let (series, value) = line.rsplit_once(' ')?;
+    let value: f64 = value.parse().ok()?;
+    if value.is_finite() { Some((series, value)) } else { None }
 }
 
 #[cfg(test)]

@@ -59,9 +59,11 @@ fn write_until_stopped(mut file: MetricsFile, handle: &PrometheusHandle, stopped
     let mut has_warned = false;
     loop {
         let is_last = stopped.recv_timeout(WRITE_INTERVAL) != Err(RecvTimeoutError::Timeout);
-        if let Err(error) = file.update(&handle.render())
-            && !std::mem::replace(&mut has_warned, true)
+        let updated = file.update(&handle.render());
+        if let Err(error) = updated
+            && !has_warned
         {
+            has_warned = true;
             say(format_args!("cannot write the metrics file {}: {error}", show_path(file.path())));
         }
         if is_last {

@@ -18,17 +18,23 @@ impl FinalConfig {
     pub(super) fn new(service: &Service, status: &MigrationStatus, show_secrets: bool) -> Self {
         let mut fields = service.source().as_object().cloned().unwrap_or_default();
         let target = fields.remove("migrate_to").unwrap_or_default();
-        let mut scheme = service.properties[0];
+        let [old, new] = service.properties[..] else { unreachable!("a migration has two services") };
+        let mut scheme = old;
         if status.phase == Phase::Switched {
-            scheme = service.properties[1];
+            scheme = new;
             fields.insert("url".to_owned(), target);
             fields.remove("password_file");
         }
         fields.insert("token_offset".to_owned(), status.token_offset.into());
         fields.retain(|_, value| !value.is_null());
-        let masked = fields["url"].as_str().and_then(|url| masked(url, scheme.is_sql)).filter(|_| !show_secrets);
-        let is_masked = masked.is_some();
-        fields.extend(masked.map(|url| ("url".to_owned(), url.into())));
+        let mut is_masked = false;
+        if !show_secrets
+            && let Some(url) = fields["url"].as_str()
+            && let Some(masked) = masked(url, scheme.is_sql)
+        {
+            fields.insert("url".to_owned(), masked.into());
+            is_masked = true;
+        }
         Self { fields, is_masked }
     }
 
@@ -39,8 +45,13 @@ impl FinalConfig {
     /// The values are strings, numbers and lists of strings, which TOML writes as JSON does.
     pub(super) fn to_toml(&self) -> String {
         let mut fields = Vec::from_iter(&self.fields);
+        // The URL comes first.
         fields.sort_by_key(|(name, _)| *name != "url");
-        fields.into_iter().fold("[locks]\n".to_owned(), |text, (name, value)| format!("{text}{name} = {value}\n"))
+        let mut text = "[locks]\n".to_owned();
+        for (name, value) in fields {
+            text += &format!("{name} = {value}\n");
+        }
+        text
     }
 }
 
@@ -50,8 +61,12 @@ fn masked(text: &str, is_sql: bool) -> Option<String> {
     url.show_role(is_sql);
     let shown = url.to_string();
     let is_plain_user = is_sql && url.password().is_none() && url.user().is_some();
-    let rest = shown.split_once('@').filter(|_| is_plain_user).map_or(shown.as_str(), |(_, rest)| rest);
-    rest.contains(MASK).then(|| shown.clone())
+    // A SQL role without a password is not a secret, even if it is displayed as a mask.
+    let rest = match shown.split_once('@') {
+        Some((_, after_user)) if is_plain_user => after_user,
+        _ => shown.as_str(),
+    };
+    if rest.contains(MASK) { Some(shown) } else { None }
 }
 
 #[cfg(test)]

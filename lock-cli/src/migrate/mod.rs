@@ -28,7 +28,8 @@ pub(crate) async fn migrate(args: &MigrateArgs, schemes: &Schemes) -> Result<Sta
     }
     let service = Service::find(&args.service, schemes)?;
     if let Some(record) = &args.record {
-        return discard(args, &service, schemes, record).await.map(|()| Status::DONE);
+        discard(args, &service, schemes, record).await?;
+        return Ok(Status::DONE);
     }
     let migration = service.migration(schemes)?;
     let result = if args.action == Action::Status {
@@ -51,10 +52,13 @@ async fn discard(args: &MigrateArgs, service: &Service, schemes: &Schemes, recor
 
 async fn status(args: &MigrateArgs, service: &Service, migration: &Migration) -> Result<Status, Failure> {
     let status = migration.status().await?;
-    let outsiders = match migration.outsiders().await {
-        Err(error) if error.kind() == ErrorKind::Unsupported => Err(error),
-        outsiders => Ok(outsiders?),
-    };
+    let outsiders = migration.outsiders().await;
+    // A service that cannot list its locks still has a status.
+    if let Err(error) = &outsiders
+        && error.kind() != ErrorKind::Unsupported
+    {
+        return Err(error.clone().into());
+    }
     let history = migration.check_history().await.into_vec();
     let warnings = status.warning.iter().chain(&history).filter(|finding| finding.level == Level::Warning);
     let warnings = Vec::from_iter(warnings.map(describe_finding));
@@ -71,40 +75,37 @@ async fn status(args: &MigrateArgs, service: &Service, migration: &Migration) ->
         }))?;
         return Ok(Status::DONE);
     }
+    let holders = match &outsiders {
+        Ok(found) => outsiders::to_text(found),
+        Err(error) => format!("The current holders are unknown: {error}"),
+    };
     print(&format!(
-        "{}\n\nphase   {}\ntokens  from the {} service, with token_offset {}\nrecord  {}\n\n{}\n",
+        "{}\n\nphase   {}\ntokens  from the {} service, with token_offset {}\nrecord  {}\n\n{holders}\n",
         service.address()?,
         status.phase,
         if status.phase == Phase::Switched { "new" } else { "old" },
         status.token_offset,
         migration.record_name(),
-        outsiders
-            .map_or_else(|error| format!("The current holders are unknown: {error}"), |it| outsiders::to_text(&it)),
     ))?;
-    warnings.iter().for_each(|warning| warn(warning));
+    for warning in &warnings {
+        warn(warning);
+    }
     Ok(if status.warning.is_some() { Status::WARNED } else { Status::DONE })
 }
 
 async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) -> Result<(), Failure> {
-    let is_done = (migration.status().await?.phase == Phase::Switched) != args.back;
+    let phase = migration.status().await?.phase;
     if !args.force {
-        let history = migration.check_history().await;
-        if let Some(finding) = history.tokens {
-            let message = format!("not switched: {}; --force skips this check", describe_finding(&finding));
-            return Err(Failure::new(Status::CONFIG, message));
-        }
-        if let Some(swapped) = history.other.filter(|finding| finding.level == Level::Warning) {
-            warn(&describe_finding(&swapped));
-        }
-        // After the switch, clients may use the target alone.
-        outsiders::check(migration, is_done.then_some(usize::from(!args.back))).await?;
+        check_before_switch(args, migration, phase).await?;
     }
     let mut switched = migration.switch(args.back, false).await;
     if args.force
-        && let Some(error) = switched.as_ref().err().filter(|error| error.kind() == ErrorKind::Unsupported)
+        && let Err(error) = &switched
+        && error.kind() == ErrorKind::Unsupported
     {
         say(format_args!("{error}; not copying the records of periodic jobs, so keep migrate_to until each has run"));
-        switched = migration.switch(args.back, true).await;
+        let skips_copy = true;
+        switched = migration.switch(args.back, skips_copy).await;
     }
     let status = switched.map_err(|error| {
         let advice = match error.kind() {
@@ -126,4 +127,28 @@ async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) ->
     }
     let phase = status.phase;
     print(&format!("# Phase: {phase}. To finish, give every client this configuration.\n{}", config.to_toml()))
+}
+
+/// Checks the records of earlier migrations and the current clients. `--force` skips this.
+async fn check_before_switch(args: &MigrateArgs, migration: &Migration, phase: Phase) -> Result<(), Failure> {
+    let history = migration.check_history().await;
+    if let Some(finding) = history.tokens {
+        let message = format!("not switched: {}; --force skips this check", describe_finding(&finding));
+        return Err(Failure::new(Status::CONFIG, message));
+    }
+    if let Some(swapped) = history.other
+        && swapped.level == Level::Warning
+    {
+        warn(&describe_finding(&swapped));
+    }
+    // If the requested switch has already happened, clients may use its target alone.
+    let is_switched = phase == Phase::Switched;
+    let allowed = if is_switched && !args.back {
+        Some(outsiders::NEW_SERVICE)
+    } else if !is_switched && args.back {
+        Some(outsiders::OLD_SERVICE)
+    } else {
+        None
+    };
+    outsiders::check(migration, allowed).await
 }

@@ -6,9 +6,12 @@ use serde_json::Value;
 use crate::exit::{Failure, Status, warn};
 use crate::holder;
 
+// The values of `Outsider::service`, and their names.
+pub(super) const OLD_SERVICE: usize = 0;
+pub(super) const NEW_SERVICE: usize = 1;
 const SERVICES: [&str; 2] = ["old", "new"];
 
-/// Fails if a client uses only one service, unless that has the index `allowed`. Warns of waiters that may do so.
+/// Fails if a client uses only one service, unless that service is `allowed`. Warns of waiters that may do so.
 pub(super) async fn check(migration: &Migration, allowed: Option<usize>) -> Result<(), Failure> {
     let outcome = if allowed.is_some() { "not safe to finish" } else { "not switched" };
     let mut found = migration.outsiders().await.map_err(|error| {
@@ -46,7 +49,9 @@ pub(super) fn to_text(found: &Outsiders) -> String {
     if lines.is_empty() {
         lines.push("No current holder uses only one service.".to_owned());
     }
-    lines.extend(found.waiters_error.iter().map(|error| format!("The waiters are unknown: {error}")));
+    if let Some(error) = &found.waiters_error {
+        lines.push(format!("The waiters are unknown: {error}"));
+    }
     lines.join("\n")
 }
 

@@ -15,25 +15,25 @@ pub(crate) use self::selection::ServiceArgs;
 use crate::exit::{Failure, Status, is_verbose, say, warn};
 use crate::nested;
 
-/// How long lockctl stays to give its locks back: long enough for a service that is restarting, and short enough after
-/// Ctrl-C. Anything that is left ends by its ttl.
+/// How long lockctl waits for its locks to be released: long enough for a service that is restarting, and short enough
+/// after Ctrl-C. Any remaining lock expires with its TTL.
 pub(crate) const CLOSE_WITHIN: Duration = Duration::from_secs(3);
 
 /// The preflight warnings that `run` prints without `-v`. A later doctor may not see them: it can have another URL and
 /// environment, the job repairs a migration's record, and a lock delay ends. The user has opted into `require`.
 const PRINTED_CHECKS: [&str; 5] = ["environment", "schemas", "migration", "lock_delay", "require"];
 
-/// The lock service that is in force, and how it is used.
+/// The selected lock service and its configuration.
 pub(crate) struct Service {
     config: LockConfig,
     /// The URL or table for a nested lockctl.
     source: Value,
-    /// Those of the URL's scheme, and then those of a migration's new service.
+    /// The properties of the URL's scheme, and then those of a migration's new service.
     pub(crate) properties: Vec<SchemeProperties>,
 }
 
 impl Service {
-    /// The service that the options name, or the environment, or else this host.
+    /// Returns the service that the options or the environment name, or else local file locks.
     pub(crate) fn find(args: &ServiceArgs, schemes: &Schemes) -> Result<Self, Failure> {
         let mut service = Self::of(Selection::select(args)?);
         service.properties = unstable::describe(schemes, &mut service.config);
@@ -55,11 +55,12 @@ impl Service {
         Self { config, source, properties: Vec::new() }
     }
 
-    /// A client, after a check that locks can be taken there. It has to be closed. It runs on this runtime: lockctl
-    /// does nothing else that could keep this thread from extending a lock, and it starts faster without another
-    /// thread.
+    /// Runs the preflight checks and returns a client, which the caller has to close.
+    ///
+    /// The client uses the current runtime: lockctl does nothing else that could keep this thread from extending a
+    /// lease, and it starts faster without another thread.
     pub(crate) async fn connect(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
-        reaching_others(schemes.connect_with(&self.config, here).await?)
+        refuse_process_scope(schemes.connect_with(&self.config, on_current_runtime).await?)
     }
 
     /// Returns the client for `run`. Unlike [`connect`](Self::connect), this does not [`check`](Self::check).
@@ -69,14 +70,17 @@ impl Service {
         ttl: Option<Duration>,
         on_takeover: fn(&LockName, Duration),
     ) -> Result<LockClient, Failure> {
-        let mut builder = here(schemes.builder(&self.config)?).with_stop_margin().on_takeover(on_takeover);
+        let mut builder =
+            on_current_runtime(schemes.builder(&self.config)?).with_stop_margin().on_takeover(on_takeover);
         // The preflight checks the client's TTL. The acquisition reports an invalid one.
         let Capabilities { ttl_min, ttl_max, .. } = builder.capabilities();
-        if let Some(ttl) = ttl.filter(|ttl| (ttl_min..=ttl_max).contains(ttl)) {
+        if let Some(ttl) = ttl
+            && (ttl_min..=ttl_max).contains(&ttl)
+        {
             builder = builder.ttl(ttl);
         }
         // node_exporter rejects a series that occurs in several files, so the lock's name has to be a label.
-        reaching_others(builder.lock_name_labels(true).build())
+        refuse_process_scope(builder.lock_name_labels(true).build())
     }
 
     /// Checks the service for a caller that acquires a lock next. If that reports the same errors, the check runs only
@@ -95,8 +99,10 @@ impl Service {
         } else {
             Vec::new()
         };
-        for warning in warnings.iter().filter(|warning| is_verbose() || PRINTED_CHECKS.contains(&warning.check)) {
-            warn(&describe_finding(warning));
+        for warning in &warnings {
+            if is_verbose() || PRINTED_CHECKS.contains(&warning.check) {
+                warn(&describe_finding(warning));
+            }
         }
         Ok(())
     }
@@ -106,20 +112,21 @@ impl Service {
         unstable::check_requirements(&self.config, findings)
     }
 
-    /// A client without that check, which may need more rights than looking at a lock, and may create the place for
-    /// locks.
+    /// Returns a client without running the preflight checks. They may need more permissions than inspecting a lock,
+    /// and may create the storage for locks.
     pub(crate) fn open(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
-        reaching_others(schemes.builder(&self.config)?.build())
+        refuse_process_scope(schemes.builder(&self.config)?.build())
     }
 
     /// Returns the URL, after checking the whole configuration.
     pub(crate) fn validated_url(&self, schemes: &Schemes) -> Result<&LockUrl, Failure> {
-        schemes.builder(&self.config).map(drop)?;
+        drop(schemes.builder(&self.config)?);
         Ok(self.config.url()?)
     }
 
     /// Opens the migration that the configuration describes. It has to be closed.
     pub(crate) fn migration(&self, schemes: &Schemes) -> Result<Migration, Failure> {
+        // This validates the configuration and the scope of its locks.
         self.open(schemes)?;
         unstable::open_migration(schemes, &self.config)?.ok_or_else(|| {
             let message = "the configuration has no migrate_to; pass the file that has both url and migrate_to with \
@@ -152,12 +159,12 @@ impl Service {
         &self.source
     }
 
-    /// The URL, with its secrets masked.
+    /// Returns the URL, with its secrets masked.
     pub(crate) fn address(&self) -> Result<String, Failure> {
         Ok(unstable::address(&self.config)?)
     }
 
-    /// Warns if the file or directory for the locks does not exist. It may be a typing error.
+    /// Warns if the file or directory for the locks does not exist. It may be a typo.
     pub(crate) fn report_missing_path(&self) {
         if let Some(local_path) = self.properties.first().and_then(|scheme| scheme.local_path)
             && let Ok(path) = self.config.url().and_then(local_path)
@@ -167,7 +174,7 @@ impl Service {
         }
     }
 
-    /// The variables that the command under a lock must have, and those that it must not have.
+    /// Returns the environment variables for the command under a lock. `None` means that a variable must be removed.
     pub(crate) fn variables(&self, locks: &LockClient) -> [(&'static str, Option<String>); 4] {
         nested::variables(self.source.clone(), locks.resolved_options())
     }
@@ -178,7 +185,7 @@ pub(crate) fn describe_finding(finding: &Finding) -> String {
     format!("{}; {}", printable(&finding.found), printable(&finding.remedy))
 }
 
-/// For tests of the service itself.
+/// The methods for `lockctl conformance`.
 #[cfg(feature = "conformance")]
 impl Service {
     pub(crate) fn config(&self) -> &LockConfig {
@@ -196,12 +203,13 @@ impl Service {
     }
 }
 
-/// On the runtime of the caller.
-fn here(client: LockClientBuilder) -> LockClientBuilder {
+/// Makes the client run on the runtime of the caller.
+fn on_current_runtime(client: LockClientBuilder) -> LockClientBuilder {
     client.on_runtime(Handle::current())
 }
 
-fn reaching_others(locks: LockClient) -> Result<LockClient, Failure> {
+/// Refuses a client whose locks do not exclude other processes.
+fn refuse_process_scope(locks: LockClient) -> Result<LockClient, Failure> {
     if locks.capabilities().scope == Scope::Process {
         let message =
             "this backend only locks within one process, so lockctl cannot use it; use file: or a network service";

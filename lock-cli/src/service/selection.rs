@@ -1,5 +1,5 @@
 //! Selects the configuration from the command line, the environment and an enclosing run.
-use std::env;
+use std::env::{self, VarError};
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
@@ -59,11 +59,11 @@ impl Selection {
         match variable(CONFIG)? {
             Some(table) if is_inline(&table) => parse_inline(&table).map(Self::of),
             Some(file) => Self::in_file(&file),
-            None => Self::on_this_host(),
+            None => Self::local_default(),
         }
     }
 
-    fn on_this_host() -> Result<Self, Failure> {
+    fn local_default() -> Result<Self, Failure> {
         if let Some(name) = [URL, CONFIG].into_iter().find(|name| env::var_os(name).is_some()) {
             let message = format!(
                 "{name} is set but empty; specify a lock service, or set {URL}={DEFAULT} to use local file locks"
@@ -85,7 +85,9 @@ impl Selection {
             Failure::new(status, format!("{message}; {remedy}"))
         })?;
         warn_of_ignored_fields(&overridden);
-        misspelled_fields(&overridden).iter().for_each(|warning| warn(warning));
+        for warning in misspelled_fields(&overridden) {
+            warn(&warning);
+        }
         let mut source = Value::from(url);
         set_field(&mut source, "namespace", own_namespace(&overridden));
         set_field(&mut source, "takeover_delay", &overridden["takeover_delay"]);
@@ -147,31 +149,22 @@ fn warn_of_ignored_fields(overridden: &Value) {
     }
 }
 
-/// Returns the configuration that would apply without `url`, or null if there is none. Of an inherited one, only the
-/// namespace applies, and the takeover delay if the URL is the same.
+/// Returns the configuration that would apply without `url`, or null if there is none.
 fn overridden_config(url: &str, args: &ServiceArgs) -> Result<Value, Failure> {
-    let file = match args.config.clone().map_or_else(|| variable(CONFIG), |file| Ok(Some(file)))? {
-        Some(table) if args.config.is_none() && is_inline(&table) => {
-            let table = parse_inline(&table)?;
-            if !nested::is_inherited(&table) {
-                return Ok(table);
-            }
-            // A command may use an unrelated service.
-            if nested::has_url(&table, url) {
-                warn_of_ignored_fields(&table);
-                return Ok(json!({ "namespace": table["namespace"], "takeover_delay": table["takeover_delay"] }));
-            }
-            if !table["namespace"].is_null() {
-                warn(&format!("the enclosing run's namespace applies to this URL too; for none, unset {CONFIG}"));
-            }
-            return Ok(json!({ "namespace": table["namespace"] }));
-        }
-        Some(file) if !file.is_empty() => file,
-        _ => return Ok(Value::Null),
+    let file = match &args.config {
+        Some(file) => file.clone(),
+        None => match variable(CONFIG)? {
+            Some(table) if is_inline(&table) => return Ok(overridden_inline_config(url, parse_inline(&table)?)),
+            Some(file) => file,
+            None => return Ok(Value::Null),
+        },
     };
+    if file.is_empty() {
+        return Ok(Value::Null);
+    }
     let path = Path::new(&file);
     // A container image may name a file that is mounted only when no URL is given.
-    if path.is_dir() || !path.try_exists().unwrap_or(true) {
+    if path.is_dir() || matches!(path.try_exists(), Ok(false)) {
         say(format_args!(
             "configuration file {} not found; using the URL without requirements or a namespace",
             show_path(path)
@@ -179,6 +172,23 @@ fn overridden_config(url: &str, args: &ServiceArgs) -> Result<Value, Failure> {
         return Ok(Value::Null);
     }
     Ok(read_file(&file)?.config)
+}
+
+/// Returns the fields of an inline configuration that apply to `url`. If it is inherited from an enclosing run, only
+/// the namespace applies, and the takeover delay if the URL is the same.
+fn overridden_inline_config(url: &str, table: Value) -> Value {
+    if !nested::is_inherited(&table) {
+        return table;
+    }
+    if nested::has_url(&table, url) {
+        warn_of_ignored_fields(&table);
+        return json!({ "namespace": table["namespace"], "takeover_delay": table["takeover_delay"] });
+    }
+    // A command may use an unrelated service.
+    if !table["namespace"].is_null() {
+        warn(&format!("the enclosing run's namespace applies to this URL too; for none, unset {CONFIG}"));
+    }
+    json!({ "namespace": table["namespace"] })
 }
 
 fn is_inline(config: &str) -> bool {
@@ -207,11 +217,11 @@ fn report(source: &str, parsed: Result<ConfigFile, String>) -> Result<ConfigFile
     Ok(file)
 }
 
-/// The variable, unless it is empty.
+/// Returns the value of an environment variable, or `None` if it is unset or empty.
 fn variable(name: &str) -> Result<Option<String>, Failure> {
-    match env::var_os(name).map(|value| value.into_string()) {
-        Some(Ok(value)) => Ok(Some(value).filter(|value| !value.is_empty())),
-        Some(Err(_)) => Err(Failure::new(Status::CONFIG, format!("{name} is not valid UTF-8"))),
-        None => Ok(None),
+    match env::var(name) {
+        Ok(value) if !value.is_empty() => Ok(Some(value)),
+        Ok(_) | Err(VarError::NotPresent) => Ok(None),
+        Err(VarError::NotUnicode(_)) => Err(Failure::new(Status::CONFIG, format!("{name} is not valid UTF-8"))),
     }
 }

@@ -1,48 +1,90 @@
+//! `lockctl backends --compare`: shows how the guarantees of two backends differ.
 use std::time::Duration;
 
 use humantime::format_duration;
 use lock_config::{LockConfig, Scheme, Schemes, unstable};
+use lock_core::Capabilities;
 use lock_core::internal::excerpt;
-use lock_core::{Capabilities, Order};
 use serde_json::{Value, json};
 
+use super::cells::{order, rounded, ttl_max};
 use crate::exit::{Failure, Status};
-use crate::holder;
 use crate::layout::wrap;
 use crate::output::{print, print_json, terminal_width};
 
-/// A guarantee: its key in JSON, which must not change, its heading in text, and how to read it.
-type Aspect = (&'static str, &'static str, fn(&Capabilities) -> String);
+/// A guarantee that is compared.
+struct Aspect {
+    /// Its key in JSON, which must not change.
+    key: &'static str,
+    /// Its heading in text.
+    title: &'static str,
+    read: fn(&Capabilities) -> String,
+}
+
+/// An aspect in which two backends differ.
+struct Change {
+    aspect: &'static Aspect,
+    old: String,
+    new: String,
+}
 
 const ASPECTS: &[Aspect] = &[
-    ("Who is excluded", "Scope", |promised| promised.scope.meaning().to_owned()),
-    ("Two never hold a lock as long as", "Safety assumption", |promised| {
-        format!("Mutual exclusion holds as long as {}.", promised.assumption)
-    }),
-    ("Fencing tokens rise", "Fencing tokens", |promised| promised.fencing.meaning().to_owned()),
-    ("What a restart of the service leaves", "Service restart", restart),
-    ("In what order waiters are served", "Waiter order", |promised| order(promised).1.to_owned()),
-    ("Who waits learns of a release", "How a waiter detects a release", |promised| {
-        promised.wakeup.meaning().to_owned()
-    }),
-    ("A holder learns that its lock was taken away", "How a holder detects a force-release", |promised| {
-        promised.loss.meaning().to_owned()
-    }),
-    ("The lock of a holder that died ends by", "Expiry clock", |promised| promised.expiry_clock.meaning().to_owned()),
-    (
-        "A lock of 30 s whose holder died is free after",
-        "Time until a crashed holder's lock expires, with a TTL of 30s",
-        |promised| format!("At most {}.", rounded(promised.longest_life(Duration::from_secs(30)))),
-    ),
-    ("A ttl may be", "TTL range", |promised| {
-        format!("{} to {}.", format_duration(promised.ttl_min), ttl_max(promised))
-    }),
-    ("The ttl of a held lock", "Changing the TTL of a held lock", |promised| promised.ttl_change.meaning().to_owned()),
-    ("Locks can be listed", "Supports listing locks", |promised| yes(promised.can_list)),
-    ("A lock can be taken away from its holder", "Supports force-release", |promised| yes(promised.can_force_release)),
-    ("Supports shared locks", "Supports shared locks", |promised| yes(promised.can_share)),
-    ("Supports watermarks", "Supports watermarks", |promised| yes(promised.has_watermarks)),
-    (FAULTS, FAULTS, faults),
+    Aspect { key: "Who is excluded", title: "Scope", read: |backend| backend.scope.meaning().to_owned() },
+    Aspect {
+        key: "Two never hold a lock as long as",
+        title: "Safety assumption",
+        read: |backend| format!("Mutual exclusion holds as long as {}.", backend.assumption),
+    },
+    Aspect {
+        key: "Fencing tokens rise",
+        title: "Fencing tokens",
+        read: |backend| backend.fencing.meaning().to_owned(),
+    },
+    Aspect { key: "What a restart of the service leaves", title: "Service restart", read: restart },
+    Aspect {
+        key: "In what order waiters are served",
+        title: "Waiter order",
+        read: |backend| order(backend).meaning.to_owned(),
+    },
+    Aspect {
+        key: "Who waits learns of a release",
+        title: "How a waiter detects a release",
+        read: |backend| backend.wakeup.meaning().to_owned(),
+    },
+    Aspect {
+        key: "A holder learns that its lock was taken away",
+        title: "How a holder detects a force-release",
+        read: |backend| backend.loss.meaning().to_owned(),
+    },
+    Aspect {
+        key: "The lock of a holder that died ends by",
+        title: "Expiry clock",
+        read: |backend| backend.expiry_clock.meaning().to_owned(),
+    },
+    Aspect {
+        key: "A lock of 30 s whose holder died is free after",
+        title: "Time until a crashed holder's lock expires, with a TTL of 30s",
+        read: |backend| format!("At most {}.", rounded(backend.longest_life(Duration::from_secs(30)))),
+    },
+    Aspect {
+        key: "A ttl may be",
+        title: "TTL range",
+        read: |backend| format!("{} to {}.", format_duration(backend.ttl_min), ttl_max(backend)),
+    },
+    Aspect {
+        key: "The ttl of a held lock",
+        title: "Changing the TTL of a held lock",
+        read: |backend| backend.ttl_change.meaning().to_owned(),
+    },
+    Aspect { key: "Locks can be listed", title: "Supports listing locks", read: |backend| yes(backend.can_list) },
+    Aspect {
+        key: "A lock can be taken away from its holder",
+        title: "Supports force-release",
+        read: |backend| yes(backend.can_force_release),
+    },
+    Aspect { key: "Supports shared locks", title: "Supports shared locks", read: |backend| yes(backend.can_share) },
+    Aspect { key: "Supports watermarks", title: "Supports watermarks", read: |backend| yes(backend.has_watermarks) },
+    Aspect { key: FAULTS, title: FAULTS, read: faults },
 ];
 
 const FAULTS: &str = "Faults that produce no second holder";
@@ -60,28 +102,6 @@ fn faults(backend: &Capabilities) -> String {
     if met.is_empty() { "None.".to_owned() } else { met.join(", ") }
 }
 
-/// Returns the order of waiters for a table, and in a sentence.
-pub(super) fn order(backend: &Capabilities) -> (String, &'static str) {
-    if backend.order == Order::None && backend.has_best_effort_order {
-        let meaning = "Waiters normally acquire the lock in the order of their arrival, without a guarantee.";
-        return ("best effort".to_owned(), meaning);
-    }
-    (backend.order.to_string(), backend.order.meaning())
-}
-
-pub(super) fn ttl_max(backend: &Capabilities) -> String {
-    let max = format_duration(backend.ttl_max);
-    match backend.default_ttl_limit {
-        Some(limit) => format!("{max} ({} on a default server)", format_duration(limit)),
-        None => max.to_string(),
-    }
-}
-
-/// Formats a time in whole milliseconds.
-pub(super) fn rounded(time: Duration) -> String {
-    format_duration(holder::rounded(time)).to_string()
-}
-
 fn yes(yes: bool) -> String {
     if yes { "Yes." } else { "No." }.to_owned()
 }
@@ -91,11 +111,11 @@ pub(crate) fn compare(names: &[String], schemes: &Schemes, as_json: bool) -> Res
     let [from, to] = names else { unreachable!("clap requires two") };
     let (from, old) = describe(from, schemes)?;
     let (to, new) = describe(to, schemes)?;
-    let changes = ASPECTS.iter().map(|(key, title, read)| (key, title, read(&old), read(&new)));
-    let changes = changes.filter(|(.., old, new)| old != new).collect::<Vec<_>>();
+    let changes = ASPECTS.iter().map(|aspect| Change { aspect, old: (aspect.read)(&old), new: (aspect.read)(&new) });
+    let changes = Vec::from_iter(changes.filter(|change| change.old != change.new));
     if as_json {
-        let change = |(key, _, old, new): &(_, _, _, _)| json!({ "aspect": key, "from": old, "to": new });
-        print_json(&changes.iter().map(change).collect::<Value>())?;
+        let to_json = |change: &Change| json!({ "aspect": change.aspect.key, "from": change.old, "to": change.new });
+        print_json(&changes.iter().map(to_json).collect::<Value>())?;
         return Ok(Status::DONE);
     }
     let width = terminal_width();
@@ -104,11 +124,10 @@ pub(crate) fn compare(names: &[String], schemes: &Schemes, as_json: bool) -> Res
     let has_url = from.contains(':') || to.contains(':');
     let [from, to] = if has_url { ["first", "second"] } else { [from.as_str(), to.as_str()] };
     let name_width = from.chars().count().max(to.chars().count());
-    for (_, title, old, new) in &changes {
-        text += &format!("\n{title}\n");
-        text.extend(
-            [(from, old), (to, new)].map(|(name, value)| wrap(&format!("  {name:name_width$}  "), value, width)),
-        );
+    for change in &changes {
+        text += &format!("\n{}\n", change.aspect.title);
+        text += &wrap(&format!("  {from:name_width$}  "), &change.old, width);
+        text += &wrap(&format!("  {to:name_width$}  "), &change.new, width);
     }
     let rest = "All other guarantees are the same. Fencing tokens are not comparable across services: to keep them \
                 increasing, use `lockctl migrate`, or set the token_offset that `lockctl token-offset` prints.";

@@ -1,15 +1,17 @@
+//! `lockctl backends`: shows a table of the capabilities of all backends.
+mod cells;
 mod compare;
 mod setups;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter::{once, repeat};
 
 use humantime::format_duration;
 use lock_config::{Scheme, Schemes};
 use lock_core::{Capabilities, Result};
 use serde_json::{Value, json};
 
-use self::compare::{compare, order, rounded, ttl_max};
+use self::cells::{Cell, order, rounded, ttl_max};
+use self::compare::compare;
 use self::setups::setups;
 use crate::exit::{Failure, Status};
 use crate::layout::{GAP, column_widths, table, wrap};
@@ -18,60 +20,64 @@ use crate::output::{print, print_json, terminal_width};
 /// A row of the table.
 struct Row {
     title: &'static str,
-    /// Returns a backend's value, and a sentence that explains it.
-    read: fn(&Capabilities) -> (String, &'static str),
+    read: fn(&Capabilities) -> Cell,
 }
 
 /// A row for a field whose values have their own explanations.
-macro_rules! words {
+macro_rules! explained_row {
     ($title:literal, $field:ident) => {
-        Row { title: $title, read: |backend| (backend.$field.to_string(), backend.$field.meaning()) }
+        Row { title: $title, read: |backend| Cell::new(backend.$field, backend.$field.meaning()) }
     };
 }
 
 const ROWS: [Row; 18] = [
-    words!("scope", scope),
-    words!("expiry clock", expiry_clock),
-    Row { title: "expiry slack", read: |backend| (expiry_slack(backend), "How long a lock can outlive its TTL.") },
-    words!("TTL per", ttl_per),
-    Row { title: "minimum TTL", read: |backend| (format_duration(backend.ttl_min).to_string(), "") },
-    Row { title: "maximum TTL", read: |backend| (ttl_max(backend), "") },
-    words!("TTL change", ttl_change),
-    words!("fencing", fencing),
+    explained_row!("scope", scope),
+    explained_row!("expiry clock", expiry_clock),
+    Row {
+        title: "expiry slack",
+        read: |backend| Cell::new(expiry_slack(backend), "How long a lock can outlive its TTL."),
+    },
+    explained_row!("TTL per", ttl_per),
+    Row { title: "minimum TTL", read: |backend| Cell::new(format_duration(backend.ttl_min), "") },
+    Row { title: "maximum TTL", read: |backend| Cell::new(ttl_max(backend), "") },
+    explained_row!("TTL change", ttl_change),
+    explained_row!("fencing", fencing),
     Row { title: "order", read: order },
     Row {
         title: "wakeup",
-        read: |backend| (backend.wakeup.to_string(), "Whether a waiter is notified of a release (push), or polls."),
+        read: |backend| Cell::new(backend.wakeup, "Whether a waiter is notified of a release (push), or polls."),
     },
     Row {
         title: "loss",
         read: |backend| {
             let meaning = "Whether a holder is notified of a force-release (push), or detects it when it extends.";
-            (backend.loss.to_string(), meaning)
+            Cell::new(backend.loss, meaning)
         },
     },
-    words!("restart", restart),
+    explained_row!("restart", restart),
     Row {
         title: "safe failover",
         read: |backend| {
             let meaning = "Whether mutual exclusion can survive a failover. That may need server settings, and on Redis \
                            an option: see --require exclusion:failover.";
-            (yes(backend.is_failover_safe), meaning)
+            Cell::new(yes(backend.is_failover_safe), meaning)
         },
     },
     Row {
         title: "clock jumps",
         read: |backend| {
             let effect = if backend.is_clock_jump_safe { "safe" } else { "unsafe" };
-            (effect.to_owned(), "Whether mutual exclusion survives a jump of a wall clock without takeover_delay.")
+            Cell::new(effect, "Whether mutual exclusion survives a jump of a wall clock without takeover_delay.")
         },
     },
-    Row { title: "list", read: |backend| (yes(backend.can_list), "") },
-    Row { title: "force-release", read: |backend| (yes(backend.can_force_release), "") },
-    Row { title: "shared locks", read: |backend| (yes(backend.can_share), "") },
+    Row { title: "list", read: |backend| Cell::new(yes(backend.can_list), "") },
+    Row { title: "force-release", read: |backend| Cell::new(yes(backend.can_force_release), "") },
+    Row { title: "shared locks", read: |backend| Cell::new(yes(backend.can_share), "") },
     Row {
         title: "watermarks",
-        read: |backend| (yes(backend.has_watermarks), "Whether it stores the records of periodic jobs and migrations."),
+        read: |backend| {
+            Cell::new(yes(backend.has_watermarks), "Whether it stores the records of periodic jobs and migrations.")
+        },
     },
 ];
 
@@ -103,23 +109,23 @@ pub(crate) fn backends(args: &BackendsArgs, schemes: &Schemes) -> Result<Status,
     if !args.require.is_empty() {
         return setups(&args.require, schemes, args.json);
     }
-    let promises: Vec<_> = schemes.iter().map(|scheme| (scheme, scheme.capabilities())).collect();
+    let backends: Vec<_> = schemes.iter().map(|scheme| (scheme, scheme.capabilities())).collect();
     if args.json {
-        print_json(&promises.iter().map(|(scheme, promise)| to_json(scheme, promise)).collect::<Value>())?;
+        print_json(&backends.iter().map(|(scheme, capabilities)| to_json(scheme, capabilities)).collect::<Value>())?;
     } else {
-        print(&to_text(&promises, terminal_width()))?;
+        print(&to_text(&backends, terminal_width()))?;
     }
     Ok(Status::DONE)
 }
 
-fn to_json(scheme: &Scheme, promise: &Result<Capabilities>) -> Value {
-    let promise = match promise {
-        Ok(promise) => promise,
+fn to_json(scheme: &Scheme, capabilities: &Result<Capabilities>) -> Value {
+    let capabilities = match capabilities {
+        Ok(capabilities) => capabilities,
         Err(error) => {
             return json!({ "scheme": scheme.name(), "about": scheme.about(), "error": error.to_string() });
         }
     };
-    let mut json = serde_json::to_value(promise).expect("words and numbers are JSON");
+    let mut json = serde_json::to_value(capabilities).expect("words and numbers are JSON");
     json["scheme"] = scheme.name().into();
     json["about"] = scheme.about().into();
     json
@@ -143,14 +149,21 @@ fn to_text(backends: &[(&Scheme, Result<Capabilities>)], width: Option<usize>) -
 
 /// Returns a column for each backend, in as many tables as `width` requires.
 fn tables(backends: &[(&Scheme, Result<Capabilities>)], width: Option<usize>) -> String {
-    let heading =
-        Vec::from_iter(once("scheme").chain(backends.iter().map(|(scheme, _)| scheme.name())).map(Into::into));
-    let rows = Vec::from_iter(once(heading).chain(ROWS.iter().map(|row| {
-        let cells =
-            backends.iter().map(|(_, known)| known.as_ref().map_or("-".to_owned(), |known| (row.read)(known).0));
-        once(row.title.to_owned()).chain(cells).collect()
-    })));
+    let mut heading = vec!["scheme".to_owned()];
+    heading.extend(backends.iter().map(|(scheme, _)| scheme.name().to_owned()));
+    let mut rows = vec![heading];
+    for row in &ROWS {
+        let mut cells = vec![row.title.to_owned()];
+        for (_, capabilities) in backends {
+            match capabilities {
+                Ok(capabilities) => cells.push((row.read)(capabilities).value),
+                Err(_) => cells.push("-".to_owned()),
+            }
+        }
+        rows.push(cells);
+    }
     let widths = column_widths(&rows);
+    // Each table repeats the titles in column 0, and adds the columns `start..end`: as many as fit, but at least one.
     let mut tables = Vec::new();
     let mut start = 1;
     while start < widths.len() {
@@ -167,16 +180,21 @@ fn tables(backends: &[(&Scheme, Result<Capabilities>)], width: Option<usize>) ->
 
 /// Explains each value of a row that occurs, or the row if all its values have one explanation.
 fn explain(row: &Row, backends: &[&Capabilities], width: Option<usize>) -> String {
-    let values = BTreeMap::from_iter(backends.iter().map(|backend| (row.read)(backend)));
-    let meanings = BTreeSet::from_iter(values.values());
-    let prefix = format!("  {:14}", row.title);
-    match meanings.first() {
-        None | Some(&&"") => String::new(),
+    let cells = backends.iter().map(|backend| (row.read)(backend));
+    let meaning_by_value = BTreeMap::from_iter(cells.map(|cell| (cell.value, cell.meaning)));
+    let meanings = BTreeSet::from_iter(meaning_by_value.values().copied());
+    let mut prefix = format!("  {:14}", row.title);
+    match meanings.first().copied() {
+        None | Some("") => String::new(),
         Some(meaning) if meanings.len() == 1 => wrap(&prefix, meaning, width),
         Some(_) => {
-            let prefixes = once(prefix.clone()).chain(repeat(" ".repeat(prefix.len())));
-            let lines = prefixes.zip(values);
-            lines.map(|(prefix, (value, meaning))| wrap(&prefix, &format!("{value}: {meaning}"), width)).collect()
+            let mut text = String::new();
+            for (value, meaning) in &meaning_by_value {
+                text += &wrap(&prefix, &format!("{value}: {meaning}"), width);
+                // Only the first value has the title.
+                prefix = " ".repeat(prefix.len());
+            }
+            text
         }
     }
 }
@@ -202,9 +220,10 @@ mod tests {
     fn a_scheme_without_a_plain_url_is_shown_with_the_reason() {
         let refuse = |_: &_| Err::<MemoryBackend, _>(Error::new(ErrorKind::InvalidConfig, "no host"));
         let schemes = Schemes::builtin().with("picky", refuse);
-        let promises: Vec<_> = schemes.iter().map(|scheme| (scheme, scheme.capabilities())).collect();
-        let text = to_text(&promises, None);
+        let backends: Vec<_> = schemes.iter().map(|scheme| (scheme, scheme.capabilities())).collect();
+        let text = to_text(&backends, None);
         assert!(text.contains("picky") && text.contains("Capabilities unknown: no host"), "{text}");
-        assert_eq!(to_json(promises.last().unwrap().0, &promises.last().unwrap().1)["error"], "no host");
+        let (scheme, capabilities) = backends.last().unwrap();
+        assert_eq!(to_json(scheme, capabilities)["error"], "no host");
     }
 }

@@ -19,12 +19,12 @@ const BYPASS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A service whose clients each get their own relays.
 ///
-/// A built-in backend takes a [`Detour`], which keeps the server's name for TLS. Any other backend gets the relays as
+/// A built-in backend accepts a [`Detour`], which keeps the server's name for TLS. Any other backend gets the relays as
 /// the hosts of its URL.
 pub(super) struct RelayedService {
     config: LockConfig,
     schemes: Schemes,
-    /// The addresses of the URL's hosts, if the backend takes no detour.
+    /// The addresses of the URL's hosts, if the backend does not use a detour.
     servers: Option<Vec<SocketAddr>>,
 }
 
@@ -42,13 +42,12 @@ impl RelayedService {
                 url.scheme()
             )));
         }
-        let (builder, takes_detour) = Detour::apply(|server| server, || schemes.builder(&config));
+        let (builder, uses_detour) = Detour::apply(|server| server, || schemes.builder(&config));
         let uses_socket = builder?.into_backend().server_addresses().iter().any(|address| address.starts_with('/'));
-        if uses_socket || (!takes_detour && url.hosts().is_empty()) {
+        if uses_socket || (!uses_detour && url.hosts().is_empty()) {
             return Err(unsupported("the service is not reached over TCP"));
         }
-        let servers =
-            if takes_detour { None } else { Some(url.hosts().iter().map(resolve).collect::<Result<_, _>>()?) };
+        let servers = if uses_detour { None } else { Some(url.hosts().iter().map(resolve).collect::<Result<_, _>>()?) };
         Ok(Self { config, schemes: schemes.clone(), servers })
     }
 
@@ -57,7 +56,9 @@ impl RelayedService {
         let mut config = self.config.clone();
         if let Some(servers) = &self.servers {
             let addresses = Vec::from_iter(servers.iter().map(|server| relays.address_for(*server)));
-            unstable::urls_mut(&mut config).for_each(|url| url.set_hosts(&addresses));
+            for url in unstable::urls_mut(&mut config) {
+                url.set_hosts(&addresses);
+            }
         }
         let detour = relays.clone();
         let (builder, _) = Detour::apply(move |server| detour.address_for(server), || self.schemes.builder(config));
@@ -69,13 +70,12 @@ impl RelayedService {
         let (backend, relays) = self.open()?;
         let name = LockName::new("conformance-relay")?;
         let Timeouts { op_timeout, connect_timeout, .. } = Timeouts::default();
-        match timeout(connect_timeout + op_timeout, backend.inspect(&name)).await {
-            Ok(Ok(_)) => {}
-            Ok(Err(error)) => return Err(self.unreachable(error)),
-            Err(_) => return Err(self.unreachable("no response")),
-        }
+        let Ok(response) = timeout(connect_timeout + op_timeout, backend.inspect(&name)).await else {
+            return Err(self.unreachable("no response"));
+        };
+        response.map_err(|error| self.unreachable(error))?;
         relays.set(Network::Refused);
-        let is_bypassed = matches!(timeout(BYPASS_TIMEOUT, backend.inspect(&name)).await, Ok(Ok(_)));
+        let is_bypassed = timeout(BYPASS_TIMEOUT, backend.inspect(&name)).await.is_ok_and(|response| response.is_ok());
         relays.set(Network::Healthy);
         let _ = timeout(CLOSE_WITHIN, backend.close()).await;
         if is_bypassed {

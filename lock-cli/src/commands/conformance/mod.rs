@@ -74,37 +74,27 @@ pub(crate) struct ConformanceArgs {
 
 fn parse_suite_version(text: &str) -> Result<u32, String> {
     let latest = lock_conformance::Suite::VERSION;
-    let version = if text == "latest" { Some(latest) } else { text.parse().ok() };
-    version.filter(|version| (1..=latest).contains(version)).ok_or_else(|| format!("expected 1 to {latest}, or latest"))
+    if text == "latest" {
+        return Ok(latest);
+    }
+    match text.parse() {
+        Ok(version) if (1..=latest).contains(&version) => Ok(version),
+        _ => Err(format!("expected 1 to {latest}, or latest")),
+    }
 }
 
-/// Runs the conformance suite on the operator's own service, in names that nobody else uses.
+/// Runs the conformance suite on the operator's own service, with lock names that no other client uses.
 ///
-/// What only the service's own tools can do, such as a restart, is not done to it: those cases are skipped.
+/// Cases that need the service's own tools, such as for a restart, are skipped.
 pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &Runtime) -> Result<ExitCode, Failure> {
-    // If this run ends early, a CI system must not publish the previous one's results.
-    for file in args.report.iter().chain(&args.junit) {
-        if !args.more.contains(&"--list".into()) && file.symlink_metadata().is_ok_and(|file| file.is_file()) {
-            let _ = fs::remove_file(file);
-        }
-    }
+    remove_old_reports(args);
     let service = Service::find(&args.service, schemes)?;
-    let (relayed, could_relay) = match RelayedService::new(&service, schemes) {
-        relayed if args.network_faults => (Some(relayed?), true),
-        relayed => (None, relayed.is_ok()),
-    };
-    // Otherwise every case would fail in its own way, where one line would do.
+    let relayed = RelayedService::new(&service, schemes);
+    let could_relay = relayed.is_ok();
+    let relayed = if args.network_faults { Some(relayed?) } else { None };
+    // Report an unusable service once. Otherwise every case would fail with its own error.
     let locks = runtime.block_on(service.connect(schemes))?;
     runtime.block_on(locks.close(CLOSE_WITHIN));
-    let mut arguments = vec![OsString::from("lockctl conformance")];
-    arguments.extend(args.filter.as_ref().map(OsString::from));
-    arguments.extend(args.suite.map(|version| format!("--suite={version}").into()));
-    arguments.extend(args.fail_if_empty.then(|| "--fail-if-empty".into()));
-    arguments.extend(args.strict.then(|| "--strict".into()));
-    for (option, file) in [("--report", &args.report), ("--junit", &args.junit)] {
-        arguments.extend(file.iter().flat_map(|file| [option.into(), file.into()]));
-    }
-    arguments.extend(args.more.iter().cloned());
     let mut tested = tested_service(&service.to_json(), schemes);
     if let Some(relayed) = relayed {
         runtime.block_on(relayed.check())?;
@@ -120,10 +110,47 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
     if could_relay {
         suite = suite.with_link_hint("To run the cases that need Service::with_link, pass --network-faults.");
     }
-    Ok(suite.run_with(arguments))
+    Ok(suite.run_with(suite_arguments(args)))
 }
 
-/// The work of a process that a case has started.
+/// Removes the reports of the previous run, so that a CI system does not publish them if this run ends early.
+fn remove_old_reports(args: &ConformanceArgs) {
+    if args.more.contains(&"--list".into()) {
+        return;
+    }
+    for file in args.report.iter().chain(&args.junit) {
+        if file.symlink_metadata().is_ok_and(|file| file.is_file()) {
+            let _ = fs::remove_file(file);
+        }
+    }
+}
+
+/// Returns the command line for the suite's test runner.
+fn suite_arguments(args: &ConformanceArgs) -> Vec<OsString> {
+    let mut arguments = vec![OsString::from("lockctl conformance")];
+    if let Some(filter) = &args.filter {
+        arguments.push(filter.into());
+    }
+    if let Some(version) = args.suite {
+        arguments.push(format!("--suite={version}").into());
+    }
+    if args.fail_if_empty {
+        arguments.push("--fail-if-empty".into());
+    }
+    if args.strict {
+        arguments.push("--strict".into());
+    }
+    if let Some(file) = &args.report {
+        arguments.extend(["--report".into(), file.into()]);
+    }
+    if let Some(file) = &args.junit {
+        arguments.extend(["--junit".into(), file.into()]);
+    }
+    arguments.extend(args.more.iter().cloned());
+    arguments
+}
+
+/// Runs a child process that a case has started.
 pub(crate) fn serve(schemes: &Schemes) -> ExitCode {
     suite("", tested_service("", schemes), schemes).run()
 }

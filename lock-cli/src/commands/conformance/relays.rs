@@ -40,6 +40,8 @@ impl Relays {
     pub(super) fn set(&self, network: Network) {
         let mut state = lock(&self.0);
         state.network = network;
-        state.by_server.values().for_each(|link| (link.set)(network));
+        for link in state.by_server.values() {
+            (link.set)(network);
+        }
     }
 }
