@@ -6,9 +6,11 @@ use std::process::ExitCode;
 #[tokio::main]
 async fn main() -> ExitCode {
     let url = std::env::args().nth(1).unwrap_or_else(|| "memory:".to_owned());
-    let Err(error) = acquire(&url).await else { return ExitCode::SUCCESS };
-    eprintln!("{error}");
-    ExitCode::FAILURE
+    if let Err(error) = acquire(&url).await {
+        eprintln!("{error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
 }
 
 async fn acquire(url: &str) -> fencelock::Result<()> {

@@ -1,4 +1,4 @@
-//! Holds a lock for one second at a time, logs what goes wrong, and serves its metrics to Prometheus.
+//! Holds a lock for one second at a time, logs failures, and serves its metrics to Prometheus.
 //!
 //! `cargo run -p fencelock --features metrics,redis --example metrics -- redis://localhost 127.0.0.1:9464`
 use std::error::Error;

@@ -3,8 +3,13 @@ use std::collections::BTreeSet;
 
 /// Returns the words of the `pub use` statements in `source`.
 fn exports(source: &str) -> BTreeSet<&str> {
-    let paths = source.split("pub use ").skip(1).filter_map(|rest| Some(rest.split_once(';')?.0.split_once("::")?.1));
-    paths.flat_map(|path| path.split(['{', '}', ',', ' ', '\n'])).filter(|word| !word.is_empty()).collect()
+    let mut words = BTreeSet::new();
+    for rest in source.split("pub use ").skip(1) {
+        let Some((statement, _)) = rest.split_once(';') else { continue };
+        let Some((_, items)) = statement.split_once("::") else { continue };
+        words.extend(items.split(['{', '}', ',', ' ', '\n']).filter(|word| !word.is_empty()));
+    }
+    words
 }
 
 #[test]
