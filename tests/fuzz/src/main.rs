@@ -10,5 +10,8 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| check(input));
 
 #[cfg(not(fuzzing))]
 fn main() -> std::io::Result<()> {
-    std::env::args_os().skip(1).try_for_each(|file| std::fs::read(file).map(|input| check(&input)))
+    for file in std::env::args_os().skip(1) {
+        check(&std::fs::read(file)?);
+    }
+    Ok(())
 }
