@@ -6,7 +6,9 @@ use lock_core::internal::{PerProcess, lock};
 use lock_core::{LockUrl, MemoryBackend, Result};
 
 pub(crate) fn memory(url: &LockUrl) -> Result<MemoryBackend> {
-    /// The stores by their paths. A store outlives its clients, so that its tokens keep increasing and its records are kept.
+    /// The stores by their paths.
+    ///
+    /// A store outlives its clients, so that its tokens keep increasing and its records are kept.
     static STORES: PerProcess<Mutex<BTreeMap<String, MemoryBackend>>> = PerProcess::new(|_| Mutex::default());
 
     let mut settings = url.settings();

@@ -152,7 +152,9 @@ fn what_is_wrong_is_named_with_its_value_and_a_way_out_in_each_format() {
         } else {
             in_each_format(&locks)
         };
-        configs.extend(is_wrong_as_text.then(|| ("the environment", in_environment(&locks))));
+        if is_wrong_as_text {
+            configs.push(("the environment", in_environment(&locks)));
+        }
         for (format, config) in configs {
             let error = config_error(format, &config).to_string();
             // Numbers are text in the environment, and so in quotes.
