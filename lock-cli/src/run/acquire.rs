@@ -3,10 +3,10 @@ use rustix::process::Signal;
 
 use crate::exit::{Failure, Status, is_quiet, warn};
 use crate::run::args::RunArgs;
-use crate::run::held::{Held, owners_around};
+use crate::run::held_locks::{Held, owners_around};
 use crate::run::target::Target;
 use crate::run::verbose::report_wait;
-use crate::run::waiting::{FIRST_NOTICE, tell_of_waiting};
+use crate::run::wait_notices::{FIRST_NOTICE, tell_of_waiting};
 use crate::signals::Signals;
 
 /// The locks, or why the command is not run.

@@ -5,7 +5,7 @@ use lock_core::{Clock, Error, ErrorKind, LockClient};
 
 use crate::exit::{Failure, log_step, say};
 use crate::metrics::Connecting;
-use crate::run::waiting::{FIRST_NOTICE, NEXT_NOTICE};
+use crate::run::wait_notices::{FIRST_NOTICE, NEXT_NOTICE};
 use crate::service::Service;
 
 /// Returns what is left of `wait`. A hiccup is always retried, and a service that is down only if there is a `wait`.

@@ -9,7 +9,7 @@ use crate::exit::warn;
 use crate::holder::describe;
 use crate::job::with_job;
 use crate::run::args::RunArgs;
-use crate::run::held::Held;
+use crate::run::held_locks::Held;
 
 pub(crate) enum Target {
     Lock(Lock),

@@ -7,7 +7,7 @@ use rustix::process::{self, Pid, kill_process_group};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
 use crate::platform::{current_process, read_process};
-use crate::watchdog::init::is_init;
+use crate::watchdog::pid1::is_init;
 
 /// How often to check whether this process has come to the foreground. Shells send no signal for that to a job that was
 /// running in the background.

@@ -7,7 +7,7 @@ use lock_core::{BootTime, Clock, LockName};
 use tokio::time::sleep;
 
 use crate::exit::{is_verbose, log_step};
-use crate::run::held::Held;
+use crate::run::held_locks::Held;
 use crate::run::target::Target;
 
 /// An acquisition that takes longer is reported as a wait.

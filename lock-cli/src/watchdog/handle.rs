@@ -20,7 +20,7 @@ use crate::platform::{
 use crate::watchdog::deadlines;
 use crate::watchdog::descendants::{Descendants, adopt_orphans};
 use crate::watchdog::group::signal_group;
-use crate::watchdog::init::{is_init, reap_orphans};
+use crate::watchdog::pid1::{is_init, reap_orphans};
 use crate::watchdog::messages::{Deadline, FILES, FromWatchdog, Job, ToWatchdog};
 
 /// The name by which a watchdog knows what it is.

@@ -7,7 +7,7 @@ use crate::process::Process;
 use crate::watchdog::descendants::{Descendants, POLL};
 use crate::watchdog::messages::FromWatchdog;
 use crate::watchdog::process_tree::ProcessTree;
-use crate::watchdog::shutdown::{Forwarded, Shutdown};
+use crate::watchdog::graceful_shutdown::{Forwarded, Shutdown};
 use crate::watchdog::socket::Reports;
 
 /// The longest linger time after a shutdown. It only has to let a log filter finish.

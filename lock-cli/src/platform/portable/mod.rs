@@ -4,9 +4,9 @@
 //! so a command that leaves nothing behind needs no [listing](ps).
 
 mod groups;
-mod helper;
+mod system_programs;
 mod ps;
-mod trials;
+mod doctor;
 
 use std::os::unix::process::parent_id;
 use std::path::PathBuf;
@@ -21,8 +21,8 @@ use rustix::net::SendFlags;
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group, test_kill_process_group};
 
 use self::groups::Groups;
-pub(crate) use self::helper::ignored_signals;
-pub(crate) use self::trials::diagnose;
+pub(crate) use self::system_programs::ignored_signals;
+pub(crate) use self::doctor::diagnose;
 use crate::exit::Failure;
 use crate::process::Process;
 

@@ -2,7 +2,7 @@
 use std::time::Duration;
 use std::{io, process};
 
-use super::helper::output;
+use super::system_programs::output;
 use crate::process::Process;
 
 const TIMEOUT: Duration = Duration::from_secs(2);

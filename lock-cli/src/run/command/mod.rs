@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal};
 use tokio::time::timeout;
 
 use crate::exit::{Failure, Status, say};
-use crate::run::held::Held;
+use crate::run::held_locks::Held;
 use crate::run::terminal::{Terminal, is_a_job};
 use crate::signals::Signals;
 use crate::watchdog::handle::Watchdog;
