@@ -3,10 +3,16 @@ use lock_core::Lock;
 use lock_core::internal::quoted;
 
 pub(crate) fn with_job(lock: Lock, job: Option<&str>) -> Lock {
-    job.into_iter().fold(lock, Lock::job)
+    match job {
+        Some(job) => lock.job(job),
+        None => lock,
+    }
 }
 
 /// Returns the job's name for messages, such as `job "full" of "backup"`.
 pub(crate) fn describe(name: &str, job: Option<&str>) -> String {
-    job.map_or_else(|| quoted(name), |job| format!("job {} of {}", quoted(job), quoted(name)))
+    match job {
+        Some(job) => format!("job {} of {}", quoted(job), quoted(name)),
+        None => quoted(name),
+    }
 }

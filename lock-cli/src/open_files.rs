@@ -55,6 +55,7 @@ fn soft_limit() -> u64 {
 /// Sets the soft limit, but not above the hard one.
 fn set_soft_limit(limit: u64) {
     let maximum = getrlimit(Resource::Nofile).maximum;
+    let current = Some(limit.min(maximum.unwrap_or(u64::MAX)));
     // If a sandbox refuses this, the inherited limit stays in force throughout.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(limit.min(maximum.unwrap_or(u64::MAX))), maximum });
+    let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
 }

@@ -20,7 +20,7 @@ pub(crate) struct Process {
     pub(crate) ignored: SignalMask,
 }
 
-/// For people, in one line whatever the name contains.
+/// For messages. It is one line, whatever the program's name contains.
 impl fmt::Display for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.id {

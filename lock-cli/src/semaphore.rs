@@ -38,7 +38,7 @@ async fn list_slots(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
 /// Reads every possible slot, or as many as the user's permissions and the length of the name allow.
 async fn read_slots(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
     let semaphore = locks.semaphore(name, Semaphore::MAX_PERMITS);
-    // Alone, so that a missing permission costs one request.
+    // The first slot is read alone, so that a missing permission costs one request.
     let mut permits = Vec::from_iter(semaphore.slot(0).inspect().await?);
     let reads = stream::iter(1..Semaphore::MAX_PERMITS).map(|slot| semaphore.slot(slot).inspect());
     let mut reads = pin!(reads.buffered(CONCURRENT_READS));
@@ -55,7 +55,9 @@ async fn read_slots(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
 pub(crate) async fn waiters(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
     let gate = locks.lock(format!("{name}/gate"));
     let Some(mut first) = gate.inspect().await? else { return Ok(Vec::new()) };
-    (first.token, first.remaining) = (None, None);
+    // These describe its lease on the gate, not a permit.
+    first.token = None;
+    first.remaining = None;
     let queue = match gate.waiters().await {
         Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => Vec::new(),
         queue => queue?,
@@ -65,7 +67,8 @@ pub(crate) async fn waiters(locks: &LockClient, name: &str) -> Result<Vec<Holder
 
 /// Reports it if `name` is a semaphore in use, and advises to apply the command `verb` to one of its permits.
 pub(crate) async fn mention_permits(service: &Service, locks: &LockClient, name: &str, verb: &str) {
-    if let Ok(Ok(permits)) = timeout(HINT_TIMEOUT, permits(service, locks, name)).await
+    let Ok(response) = timeout(HINT_TIMEOUT, permits(service, locks, name)).await else { return };
+    if let Ok(permits) = response
         && let Some(first) = permits.first()
     {
         say(format_args!(

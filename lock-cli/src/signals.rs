@@ -1,3 +1,4 @@
+//! Catches the signals that lockctl forwards to its command.
 use std::future::poll_fn;
 use std::io;
 use std::sync::LazyLock;
@@ -10,39 +11,39 @@ use tokio::signal::unix::{self, SignalKind};
 use crate::platform::ignored_signals;
 use crate::process::SignalMask;
 
-/// The signals that lockctl passes on to the command. SIGCONT is the only one that does not end lockctl while there is
-/// no command yet.
-pub(crate) const HANDED_ON: [Signal; 7] =
+/// The signals that lockctl forwards to the command. Before the command starts, all but SIGCONT terminate lockctl.
+pub(crate) const FORWARDED_SIGNALS: [Signal; 7] =
     [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2, Signal::CONT];
 
 /// Catches signals that arrive at this process.
 ///
 /// They are not simply ignored, since programs that are started would inherit that. Signals that were ignored when this
-/// process started stay ignored, here and in the command: `nohup lockctl run` means the command. Blocked ones
-/// are unblocked here, and stay blocked in the command, since the watchdog was started before.
+/// process started stay ignored, here and in the command: `nohup lockctl run` is meant to protect the command.
+/// Blocked ones are unblocked here, and stay blocked in the command, since the watchdog was started before.
 #[derive(Debug)]
 pub(crate) struct Signals {
     caught: Vec<(Signal, unix::Signal)>,
 }
 
 impl Signals {
-    /// Catches `signals` from now on, even when this value is gone.
+    /// Catches `signals` from now on, even after this value is dropped.
     pub(crate) fn catch(signals: &[Signal]) -> io::Result<Self> {
-        let caught =
-            unignored(signals)?.map(|signal| Ok((signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?)));
-        let caught = caught.collect::<io::Result<_>>()?;
+        let mut caught = Vec::new();
+        for signal in unignored(signals)? {
+            caught.push((signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?));
+        }
         unblock(signals.iter().copied())?;
         Ok(Self { caught })
     }
 
-    /// Catches one more.
-    pub(crate) fn catch_too(&mut self, signal: Signal) -> io::Result<()> {
+    /// Catches one more signal.
+    pub(crate) fn also_catch(&mut self, signal: Signal) -> io::Result<()> {
         self.caught.extend(Self::catch(&[signal])?.caught);
         Ok(())
     }
 
-    /// The next signal that means the end. Cancel safe, as [`next`](Self::next) is.
-    pub(crate) async fn next_ending(&mut self) -> Signal {
+    /// Waits for a signal that terminates lockctl. Cancel safe, as [`next`](Self::next) is.
+    pub(crate) async fn next_terminating(&mut self) -> Signal {
         loop {
             let signal = self.next().await;
             if signal != Signal::CONT {
@@ -51,15 +52,17 @@ impl Signals {
         }
     }
 
-    /// The next signal.
+    /// Waits for the next signal.
     ///
-    /// Cancel safe: a signal is not taken before it is returned.
+    /// Cancel safe: a signal is not consumed before it is returned.
     pub(crate) async fn next(&mut self) -> Signal {
         poll_fn(|cx| {
-            let arrived = self.caught.iter_mut().find_map(|(signal, arrivals)| {
-                matches!(arrivals.poll_recv(cx), Poll::Ready(Some(()))).then_some(*signal)
-            });
-            arrived.map_or(Poll::Pending, Poll::Ready)
+            for (signal, arrivals) in &mut self.caught {
+                if let Poll::Ready(Some(())) = arrivals.poll_recv(cx) {
+                    return Poll::Ready(*signal);
+                }
+            }
+            Poll::Pending
         })
         .await
     }

@@ -80,11 +80,14 @@ pub(crate) fn variables(mut config: Value, resolved: Vec<ResolvedOptions>) -> [(
         Value::Object(table) if table.len() == 1 => config["url"].as_str(),
         other => other.as_str(),
     };
+    // A configuration that is only a URL is exported as such, and any other as a table.
+    let table = if url.is_some() { None } else { Some(config.to_string()) };
+    let options = if resolutions == Resolutions::default() { None } else { Some(json!(resolutions).to_string()) };
     [
         (URL, url.map(|url| url.trim().to_owned())),
-        (CONFIG, url.is_none().then(|| config.to_string())),
+        (CONFIG, table),
         (FINGERPRINT, Some(fingerprint(&config))),
-        (OPTIONS, (resolutions != Resolutions::default()).then(|| json!(resolutions).to_string())),
+        (OPTIONS, options),
     ]
 }
 
@@ -106,7 +109,8 @@ pub(crate) fn has_url(table: &Value, url: &str) -> bool {
 
 /// Covers the requirements and the address, but no credentials: it remains if the command unsets [`CONFIG`].
 fn fingerprint(table: &Value) -> String {
-    let address = table["url"].as_str().and_then(|url| split_query(url).0.rsplit('@').next());
+    let (location, _query) = split_query(table["url"].as_str().unwrap_or_default());
+    let address = location.rsplit('@').next();
     let text = format!("{} {}", address.unwrap_or_default(), table["require"]);
     format!("{:08x}", adler2::adler32_slice(text.as_bytes()))
 }

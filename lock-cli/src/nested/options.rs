@@ -60,6 +60,9 @@ pub(super) fn absolute_value(name: &str, value: &str) -> Option<String> {
 /// Resolves the relative path of an existing file or socket; another backend's `key` need not be a path. Symbolic links
 /// are kept, since a rotation may replace them.
 pub(super) fn absolute(file: &str) -> Option<String> {
-    let file = Some(Path::new(file)).filter(|file| file.is_relative() && file.exists() && !file.is_dir())?;
+    let file = Path::new(file);
+    if file.is_absolute() || !file.exists() || file.is_dir() {
+        return None;
+    }
     path::absolute(file).ok()?.into_os_string().into_string().ok()
 }

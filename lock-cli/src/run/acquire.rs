@@ -1,12 +1,14 @@
+//! Acquires the target of `lockctl run`, and detects a nested run that would deadlock.
 use lock_core::ErrorKind;
 use rustix::process::Signal;
 
 use crate::exit::{Failure, Status, is_quiet, warn};
 use crate::run::args::RunArgs;
-use crate::run::held_locks::{Held, owners_around};
+use crate::run::command::environment::enclosing_owners;
+use crate::run::held_locks::Held;
 use crate::run::target::Target;
 use crate::run::verbose::report_wait;
-use crate::run::wait_notices::{FIRST_NOTICE, tell_of_waiting};
+use crate::run::wait_notices::{FIRST_NOTICE, report_long_wait};
 use crate::signals::Signals;
 
 /// The locks, or why the command is not run.
@@ -17,17 +19,17 @@ pub(crate) enum Acquired {
     Interrupted(Signal),
 }
 
-/// Acquires the target. Waits for as long as the arguments say, unless a signal comes.
+/// Acquires the target. Waits for as long as the arguments allow, unless a signal arrives.
 ///
 /// If a signal interrupts a request, the client cleans up when the caller closes it.
 pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signals) -> Result<Acquired, Failure> {
-    // Otherwise only a hiccup can delay the job, and that should send no mail.
+    // Otherwise only a transient error can delay the job, and a notice of that would make cron send mail.
     let may_wait_long = !args.nonblock && args.wait.is_none_or(|wait| wait > FIRST_NOTICE);
     let acquisition = async {
         let held = tokio::select! {
             biased;
             held = request(args, target) => held?,
-            never = tell_of_waiting(target), if may_wait_long => match never {},
+            never = report_long_wait(target), if may_wait_long => match never {},
             never = report_wait(target) => match never {},
         };
         let Some(held) = held else { return Ok(Acquired::Skipped) };
@@ -44,7 +46,7 @@ pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signa
     tokio::select! {
         biased;
         acquired = acquisition => acquired,
-        signal = signals.next_ending() => Ok(Acquired::Interrupted(signal)),
+        signal = signals.next_terminating() => Ok(Acquired::Interrupted(signal)),
     }
 }
 
@@ -53,22 +55,28 @@ async fn request(args: &RunArgs, target: &Target) -> Result<Option<Held>, Failur
     if let Some(held) = acquire_nested(target).await? {
         return Ok(Some(held));
     }
-    match if args.nonblock { target.try_acquire().await } else { target.acquire().await } {
-        Ok(held) if held.is_some() || target.periodic_run().is_some() => Ok(held),
-        Err(error) if error.kind() != ErrorKind::Timeout => Err(error.into()),
-        _ => {
-            let is_reported = args.verbose || (!is_quiet() && !args.takes_conflict_well());
-            Err(Failure::new(Status::CONTENDED, target.refusal(is_reported).await))
-        }
+    let result = if args.nonblock { target.try_acquire().await } else { target.acquire().await };
+    match result {
+        Ok(Some(held)) => Ok(Some(held)),
+        Ok(None) if target.periodic_run().is_some() => Ok(None),
+        Ok(None) => Err(contention_failure(args, target).await),
+        Err(error) if error.kind() == ErrorKind::Timeout => Err(contention_failure(args, target).await),
+        Err(error) => Err(error.into()),
     }
 }
 
-/// Handles a target that is held for the command that this process is a part of. Returns `None` for any other.
+async fn contention_failure(args: &RunArgs, target: &Target) -> Failure {
+    // Naming the holder costs a request, which is wasted if the message is not printed.
+    let is_reported = args.verbose || (!is_quiet() && !args.contention_is_success());
+    Failure::new(Status::CONTENDED, target.contention_message(is_reported).await)
+}
+
+/// Handles a target that an enclosing `lockctl run` holds. Returns `None` for any other.
 ///
 /// A wait would never end. So a reader inside a reader makes one attempt, and anything else fails.
 async fn acquire_nested(target: &Target) -> Result<Option<Held>, Failure> {
-    let Some(around) = owners_around() else { return Ok(None) };
-    let Some((held, mode)) = target.held_by(&around).await else { return Ok(None) };
+    let Some(owners) = enclosing_owners() else { return Ok(None) };
+    let Some((held, mode)) = target.held_by(&owners).await else { return Ok(None) };
     let enclosing = format!("an enclosing lockctl run already holds {held}");
     let message = if target.conflicts_with(mode) {
         format!("{enclosing}, so waiting would deadlock; remove the nested call, or use a different lock name")

@@ -1,3 +1,4 @@
+//! The command line of `lockctl run`. The doc comments of [`RunArgs`] are its help.
 use std::env;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -198,8 +199,8 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
-    /// Whether it counts as success that somebody else has the lock.
-    pub(crate) fn takes_conflict_well(&self) -> bool {
+    /// Returns whether contention counts as success, as with `-E 0`.
+    pub(crate) fn contention_is_success(&self) -> bool {
         self.conflict_exit_code == Some(0)
     }
 
@@ -217,6 +218,8 @@ impl RunArgs {
 }
 
 fn parse_permits(text: &str) -> Result<usize, String> {
-    let permits = text.parse().ok().filter(|permits| (1..=Semaphore::MAX_PERMITS).contains(permits));
-    permits.ok_or_else(|| format!("expected 1 to {}", Semaphore::MAX_PERMITS))
+    match text.parse() {
+        Ok(permits @ 1..=Semaphore::MAX_PERMITS) => Ok(permits),
+        _ => Err(format!("expected 1 to {}", Semaphore::MAX_PERMITS)),
+    }
 }

@@ -8,7 +8,7 @@ use crate::metrics::Connecting;
 use crate::run::wait_notices::{FIRST_NOTICE, NEXT_NOTICE};
 use crate::service::Service;
 
-/// Returns what is left of `wait`. A hiccup is always retried, and a service that is down only if there is a `wait`.
+/// Returns what remains of `wait`. A transient error is always retried, and an outage only if there is a `wait`.
 pub(crate) async fn connect(
     service: &Service,
     locks: &LockClient,
@@ -17,12 +17,13 @@ pub(crate) async fn connect(
 ) -> Result<Option<Duration>, Failure> {
     let clock = Clock::system();
     let started = clock.now();
-    let left = || wait.map(|wait| wait.saturating_sub(clock.now().since(started)));
+    let remaining = || wait.map(|wait| wait.saturating_sub(clock.now().since(started)));
     let mut next_notice = started + FIRST_NOTICE;
     let on_failure = |error: &Error, duration: Duration| {
         metrics.attempt_failed(duration);
-        // Without a wait, the retries end soon, and a job that then succeeds should send no mail.
-        let is_waiting = error.kind() == ErrorKind::Unavailable && left().is_some_and(|left| !left.is_zero());
+        // Without a wait, the retries end soon, and a job that then succeeds should not make cron send mail.
+        let is_waiting =
+            error.kind() == ErrorKind::Unavailable && remaining().is_some_and(|remaining| !remaining.is_zero());
         if is_waiting && clock.now() >= next_notice {
             say(format_args!("waiting for the service: {error}"));
             next_notice = clock.now() + NEXT_NOTICE;
@@ -31,5 +32,5 @@ pub(crate) async fn connect(
         }
     };
     service.check(locks, wait.unwrap_or_default(), on_failure).await?;
-    Ok(left())
+    Ok(remaining())
 }

@@ -1,4 +1,4 @@
-//! `lockctl run`: takes the lock, starts the command and follows it to its end.
+//! `lockctl run`: acquires the lock, runs the command under it, and releases it.
 
 mod acquire;
 pub(crate) mod args;
@@ -25,34 +25,35 @@ use crate::open_files;
 use crate::platform;
 use crate::run::acquire::{Acquired, acquire};
 use crate::run::args::RunArgs;
-use crate::run::command::{CommandRun, lost};
+use crate::run::command::supervise::supervise;
+use crate::run::command::{environment, lock_lost};
 use crate::run::connect::connect;
 use crate::run::target::Target;
 use crate::run::terminal::Terminal;
 use crate::run::verbose::Steps;
 use crate::run::wait_notices::report_takeover;
 use crate::service::{CLOSE_WITHIN, Service};
-use crate::signals::{HANDED_ON, Signals};
+use crate::signals::{FORWARDED_SIGNALS, Signals};
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::Job;
 
 /// How long each request may take after a loss. The service is probably unavailable, and a supervisor is waiting to
 /// restart the job.
-const AFTER_LOSS: Duration = Duration::from_secs(1);
+const TIMEOUT_AFTER_LOSS: Duration = Duration::from_secs(1);
 
-/// Runs a command under a lock, with a watchdog that was started before the command line was read.
-pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, command: io::Result<Watchdog>) -> Result<Status, Failure> {
+/// Runs a command under a lock, with a watchdog that was started before the command line was parsed.
+pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, watchdog: io::Result<Watchdog>) -> Result<Status, Failure> {
     if args.quiet {
         be_quiet();
     } else if args.verbose {
         be_verbose();
     }
     platform::check()?;
-    let mut command = command.map_err(|error| Failure::system("cannot start the watchdog", &error))?;
+    let mut watchdog = watchdog.map_err(|error| Failure::system("cannot start the watchdog", &error))?;
     let mut terminal = Terminal::open();
-    let done = match Signals::catch(&HANDED_ON) {
+    let result = match Signals::catch(&FORWARDED_SIGNALS) {
         Ok(mut signals) => {
-            let run = run_guarded(args, schemes, &mut command, &mut signals, &mut terminal);
+            let run = connect_and_run(args, schemes, &mut watchdog, &mut signals, &mut terminal);
             match &args.metrics_file {
                 Some(path) => metrics::record(path, run).await,
                 None => run.await,
@@ -60,27 +61,34 @@ pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, command: io::Result<W
         }
         Err(error) => Err(Failure::system("cannot install signal handlers", &error)),
     };
-    command.dismiss();
-    match (done, args.conflict_exit_code) {
-        (Ok(status), _) if status == Status::of_signal(Signal::INT.as_raw()) => {
-            terminal.end_by_interrupt();
+    watchdog.dismiss();
+    match result {
+        Ok(status) if status == Status::of_signal(Signal::INT.as_raw()) => {
+            terminal.exit_by_sigint();
             Ok(status)
         }
-        (Err(failure), Some(0)) if failure.status == Status::CONTENDED => {
-            log_step(|| failure.message);
-            Ok(Status::DONE)
-        }
-        (Err(failure), Some(wanted)) if failure.status == Status::CONTENDED => {
-            Err(Failure { status: Status::wanted(wanted), ..failure })
-        }
-        (done, _) => done,
+        Err(failure) if failure.status == Status::CONTENDED => apply_conflict_exit_code(args, failure),
+        result => result,
     }
 }
 
-async fn run_guarded(
+/// Applies `-E` to a failure that is due to contention.
+fn apply_conflict_exit_code(args: &RunArgs, failure: Failure) -> Result<Status, Failure> {
+    match args.conflict_exit_code {
+        None => Err(failure),
+        Some(0) => {
+            log_step(|| failure.message);
+            Ok(Status::DONE)
+        }
+        Some(code) => Err(Failure { status: Status::wanted(code), ..failure }),
+    }
+}
+
+/// Connects to the service, runs the command under its lock, and closes the client.
+async fn connect_and_run(
     args: &RunArgs,
     schemes: &Schemes,
-    command: &mut Watchdog,
+    watchdog: &mut Watchdog,
     signals: &mut Signals,
     terminal: &mut Terminal,
 ) -> Result<Status, Failure> {
@@ -94,40 +102,53 @@ async fn run_guarded(
     let mut target = Target::new(&locks, args)?;
     log_step(|| format!("connecting to {}", service.address().unwrap_or_default()));
     let connecting = Connecting::begin(&args.name);
-    let wait = args.wait.map(|wait| target.periodic_run().map_or(wait, |run| wait.min(run.remaining())));
+    let wait = args.wait.map(|wait| match target.periodic_run() {
+        Some(run) => wait.min(run.remaining()),
+        None => wait,
+    });
     let connected = tokio::select! {
         biased;
         connected = connect(&service, &locks, wait, &connecting) => connected,
-        signal = signals.next_ending() => return Ok(Status::of_signal(signal.as_raw())),
+        signal = signals.next_terminating() => return Ok(Status::of_signal(signal.as_raw())),
     };
     connecting.finish(connected.as_ref().err());
     if let Some(wait) = connected? {
         target = target.wait(wait);
     }
     let mut steps = Steps::start(&target);
-    let done = run_locked(args, (&service, &locks, &target), command, signals, terminal, &mut steps).await;
-    if command.must_keep_lock() {
-        return done;
+    let context = RunContext { args, service: &service, locks: &locks, target: &target };
+    let result = acquire_and_run(context, watchdog, signals, terminal, &mut steps).await;
+    if watchdog.must_keep_lock() {
+        return result;
     }
-    let is_lost = done.as_ref().is_err_and(|failure| failure.status == Status::LOST);
-    let unreleased = locks.close(if is_lost { AFTER_LOSS } else { CLOSE_WITHIN }).await;
+    let is_lost = result.as_ref().is_err_and(|failure| failure.status == Status::LOST);
+    let unreleased = locks.close(if is_lost { TIMEOUT_AFTER_LOSS } else { CLOSE_WITHIN }).await;
     if !is_lost {
         steps.released(&unreleased);
     }
     for name in unreleased {
         say(format_args!("the service may still have a claim on lock {name:?}; it will expire after its TTL"));
     }
-    done
+    result
 }
 
-async fn run_locked(
-    args: &RunArgs,
-    (service, locks, target): (&Service, &LockClient, &Target),
-    command: &mut Watchdog,
+/// What to acquire, and on which service.
+struct RunContext<'a> {
+    args: &'a RunArgs,
+    service: &'a Service,
+    locks: &'a LockClient,
+    target: &'a Target,
+}
+
+/// Acquires the target, runs the command, and releases the target.
+async fn acquire_and_run(
+    context: RunContext<'_>,
+    watchdog: &mut Watchdog,
     signals: &mut Signals,
     terminal: &mut Terminal,
     steps: &mut Steps,
 ) -> Result<Status, Failure> {
+    let RunContext { args, service, locks, target } = context;
     let held = match acquire(args, target, signals).await? {
         Acquired::Held(held) => held,
         Acquired::Skipped => {
@@ -137,17 +158,16 @@ async fn run_locked(
         Acquired::Interrupted(signal) => return Ok(Status::of_signal(signal.as_raw())),
     };
     steps.acquired(&held);
-    let period = target.periodic_run().map(|run| ("LOCK_PERIOD", Some(run.start().to_string())));
-    let variables = held.variables(args).into_iter().chain(period).chain(service.variables(locks));
-    let variables = variables.map(|(name, value)| (name.to_owned(), value)).collect();
+    let variables = environment::variables(args, &held, target, service, locks);
     let job =
         Job { command: args.command(), variables, linger: args.linger, open_files: open_files::inherited_limit() };
-    let run_of_command = CommandRun::follow((command, &job), &held, signals, terminal).await;
-    run_of_command.tell_of_the_rest();
-    let loss_reason = run_of_command.loss_reason();
-    let name = run_of_command.lost_lock.clone().unwrap_or_else(|| held.first_to_expire().0.name().clone());
-    let (name, mut failure) = match run_of_command.verdict(&job.command, name.as_str()) {
-        Err(failure) if command.must_keep_lock() => {
+    let outcome = supervise(watchdog, &job, &held, signals, terminal).await;
+    outcome.report_terminated_leftovers();
+    let loss_reason = outcome.loss_reason();
+    let name = outcome.lost_lock.clone().unwrap_or_else(|| held.first_to_expire().guard.name().clone());
+    let (lost_lock, mut failure) = match outcome.verdict(&job.command, name.as_str()) {
+        Err(failure) if watchdog.must_keep_lock() => {
+            // Dropping the guards would release the locks.
             std::mem::forget(held);
             return Err(failure);
         }
@@ -155,27 +175,32 @@ async fn run_locked(
         Err(failure) => return Err(failure),
         Ok(status) => {
             log_step(|| format!("the command ended with status {status}"));
-            if let Some(run) = target.periodic_run().filter(|_| args.record_on_success && status == Status::DONE) {
+            if let Some(run) = target.periodic_run()
+                && args.record_on_success
+                && status == Status::DONE
+            {
                 run.record_success(held.first()).await?;
             }
             match held.release().await {
-                Some(gone) => (gone.clone(), lost(gone.as_str(), LossReason::Gone)),
+                Some(gone) => (gone.clone(), lock_lost(gone.as_str(), LossReason::Gone)),
                 None => return Ok(status),
             }
         }
     };
-    let guard = held.into_guard(&name);
+    // Only a lost lock gets here.
+    let guard = held.into_guard(&lost_lock);
     if guard.last_failure().is_none() {
-        failure = with_next_holder(failure, &target.lock(&name), &guard.owner().to_string()).await;
+        failure = with_next_holder(failure, &target.lock(&lost_lock), &guard.owner().to_string()).await;
     }
     guard.drop_as_lost(loss_reason);
     Err(failure)
 }
 
-/// Adds who has the lock now, if the service can tell at once.
-async fn with_next_holder(mut failure: Failure, lock: &Lock, own: &str) -> Failure {
-    if let Ok(Ok(Some(holder))) = timeout(AFTER_LOSS, lock.inspect()).await
-        && holder.owner != own
+/// Adds the lock's current holder to the message, if the service responds quickly.
+async fn with_next_holder(mut failure: Failure, lock: &Lock, own_owner: &str) -> Failure {
+    let Ok(inspected) = timeout(TIMEOUT_AFTER_LOSS, lock.inspect()).await else { return failure };
+    if let Ok(Some(holder)) = inspected
+        && holder.owner != own_owner
     {
         failure.message += &format!("; it is now held by {}", describe(&holder));
     }

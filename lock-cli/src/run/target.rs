@@ -36,7 +36,7 @@ macro_rules! configure {
 /// From this number on, MySQL, Kubernetes and S3 can make a new reader wait.
 const LOWEST_READER_LIMIT: usize = 8;
 
-/// A holder that is in the way.
+/// A holder that blocks the acquisition.
 pub(crate) struct Obstacle {
     name: LockName,
     description: String,
@@ -108,13 +108,15 @@ impl Target {
         }
     }
 
-    /// Returns a holder in another process that may be in the way. Of a semaphore, it inspects only one slot.
+    /// Returns a holder in another process that may block this one. Of a semaphore, it inspects only one slot.
     pub(crate) async fn other_holder(&self) -> Result<Option<Obstacle>> {
         let count = if matches!(self, Self::Semaphore(_)) { 1 } else { usize::MAX };
-        // Another reader explains a refusal only if no other lock can be the cause.
+        // Another reader explains contention only if no other lock can be the cause.
         let is_relevant = |holder: &Holder| self.conflicts_with(holder.mode) || matches!(self, Self::Lock(_));
         for lock in self.locks().into_iter().take(count) {
-            if let Some(holder) = lock.inspect().await?.filter(|holder| !is_this_process(holder) && is_relevant(holder))
+            if let Some(holder) = lock.inspect().await?
+                && !is_this_process(&holder)
+                && is_relevant(&holder)
             {
                 return Ok(Some(self.obstacle(&lock, holder).await));
             }
@@ -124,29 +126,36 @@ impl Target {
 
     /// Returns the notice for a wait, in which `holder` is the result of [`other_holder`](Self::other_holder).
     pub(crate) fn waiting_notice(&self, holder: Option<&Obstacle>) -> String {
-        match holder.filter(|_| !matches!(self, Self::Semaphore(_))) {
-            Some(holder) => format!("waiting for lock {:?}, held by {}", holder.name, holder.description),
-            None => format!("waiting for {}", self.describe()),
+        let is_semaphore = matches!(self, Self::Semaphore(_));
+        match holder {
+            Some(holder) if !is_semaphore => {
+                format!("waiting for lock {:?}, held by {}", holder.name, holder.description)
+            }
+            _ => format!("waiting for {}", self.describe()),
         }
     }
 
-    /// Explains a refusal. If `may_inspect` is set, it names the holder.
-    pub(crate) async fn refusal(&self, may_inspect: bool) -> String {
+    /// Explains why the target was not granted. If `may_inspect` is set, it requests the holder and names it.
+    pub(crate) async fn contention_message(&self, may_inspect: bool) -> String {
         if let Self::Semaphore(semaphore) = self {
             return format!("{} has no free permit (of {})", self.describe(), semaphore.permits());
         }
         let holder = if may_inspect { self.other_holder().await.ok().flatten() } else { None };
-        match (holder, self) {
-            (Some(holder), _) => format!("lock {:?} is held by {}", holder.name, holder.description),
-            (None, Self::Set(..)) => format!("one of the {} is held by another client", self.describe()),
-            (None, _) if may_inspect && !self.conflicts_with(Mode::Shared) => {
-                format!("{} is held by a writer, or reserved for one that is waiting", self.describe())
-            }
-            (None, _) => format!("{} is held by another client, or reserved for one that is waiting", self.describe()),
+        if let Some(holder) = holder {
+            return format!("lock {:?} is held by {}", holder.name, holder.description);
+        }
+        if matches!(self, Self::Set(..)) {
+            return format!("one of the {} is held by another client", self.describe());
+        }
+        let is_reader = !self.conflicts_with(Mode::Shared);
+        if may_inspect && is_reader {
+            format!("{} is held by a writer, or reserved for one that is waiting", self.describe())
+        } else {
+            format!("{} is held by another client, or reserved for one that is waiting", self.describe())
         }
     }
 
-    /// Describes a holder, and why it is in the way of a reader if it is one itself.
+    /// Describes a holder. If both it and this process are readers, adds why this process still has to wait.
     async fn obstacle(&self, lock: &Lock, holder: Holder) -> Obstacle {
         let mut description = describe(&holder);
         if !self.conflicts_with(holder.mode) {
@@ -162,19 +171,22 @@ impl Target {
         self.locks().iter().any(|lock| lock.mode().conflicts_with(mode))
     }
 
-    /// Returns what these `owners` hold of the target and in which mode, unless a permit is left.
+    /// Describes what the space-separated `owners` hold of the target, and returns the mode. A semaphore counts only if
+    /// they hold all of its permits.
     pub(crate) async fn held_by(&self, owners: &str) -> Option<(String, Mode)> {
-        let is_theirs = |holder: &Holder| owners.split(' ').any(|owner| owner == holder.owner);
-        let is_semaphore = matches!(self, Self::Semaphore(_));
+        if matches!(self, Self::Semaphore(_)) {
+            for slot in self.locks() {
+                // Returns `None` at the first permit that is not theirs.
+                holder_among(&slot, owners).await?;
+            }
+            return Some((format!("all permits of {}", self.describe()), Mode::Exclusive));
+        }
         for lock in self.locks() {
-            // If a request fails, the acquisition will report the error.
-            match (lock.holders().await.unwrap_or_default().into_iter().find(is_theirs), is_semaphore) {
-                (Some(holder), false) => return Some((format!("lock {}", quoted(lock.name())), holder.mode)),
-                (None, true) => return None,
-                _ => {}
+            if let Some(holder) = holder_among(&lock, owners).await {
+                return Some((format!("lock {}", quoted(lock.name())), holder.mode));
             }
         }
-        is_semaphore.then(|| (format!("all permits of {}", self.describe()), Mode::Exclusive))
+        None
     }
 
     /// Returns the lock that a guard of this target has.
@@ -190,6 +202,13 @@ impl Target {
             Self::Semaphore(semaphore) => (0..semaphore.permits()).map(|slot| semaphore.slot(slot)).collect(),
         }
     }
+}
+
+/// Returns a holder of `lock` that is one of the space-separated `owners`.
+async fn holder_among(lock: &Lock, owners: &str) -> Option<Holder> {
+    // If the request fails, the acquisition will report the error.
+    let holders = lock.holders().await.unwrap_or_default();
+    holders.into_iter().find(|holder| owners.split(' ').any(|owner| owner == holder.owner))
 }
 
 fn is_this_process(holder: &Holder) -> bool {

@@ -1,3 +1,4 @@
+//! Moves process groups into the foreground of the controlling terminal, and back.
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
@@ -19,71 +20,77 @@ const FOREGROUND_POLL: Duration = Duration::from_millis(200);
 /// foreground and back.
 #[derive(Debug)]
 pub(crate) struct Terminal {
-    /// The terminal, and this process's group.
-    found: Option<(File, Pid)>,
+    tty: Option<Tty>,
     /// Whether the command has been in the foreground.
     given: bool,
 }
 
+#[derive(Debug)]
+struct Tty {
+    device: File,
+    /// This process's group.
+    own_group: Pid,
+}
+
 impl Terminal {
     pub(crate) fn open() -> Self {
-        let found = File::open("/dev/tty").ok().and_then(|device| Some((device, own_group()?)));
-        Self { found, given: false }
+        Self { tty: Tty::open(), given: false }
     }
 
-    /// Whether a command should be in the foreground from its start. In a pipeline the terminal is more likely for the
-    /// last program, such as a pager, and the command gets it when it asks.
+    /// Returns whether a command should be in the foreground from its start. In a pipeline the terminal is more likely
+    /// for the last program, such as a pager, and the command gets it on its first access.
     pub(crate) fn is_for_the_command() -> bool {
         io::stdin().is_terminal() && io::stdout().is_terminal()
     }
 
     /// Puts `group` into the foreground as soon as this process's group is there.
     ///
-    /// Cancel safe: it is done at once or not at all.
+    /// Cancel safe: the hand-over happens completely or not at all.
     pub(crate) async fn give_to(&mut self, group: Pid) {
-        let Some((device, own)) = &self.found else { return std::future::pending().await };
-        while !hand_over(device, *own, group) {
+        let Some(tty) = &self.tty else { return std::future::pending().await };
+        while !tty.hand_over(tty.own_group, group) {
             tokio::time::sleep(FOREGROUND_POLL).await;
         }
         self.given = true;
-        // It may have been stopped because it has touched the terminal before.
+        // It may have been stopped for an earlier access to the terminal.
         let _ = kill_process_group(group, process::Signal::CONT);
     }
 
-    /// Puts this process's group into the foreground if `group` is there. If the command was `interrupted` by Ctrl-C,
-    /// that was meant for the whole foreground, but this process's group did not get it. Returns whether `group` was
-    /// there.
-    pub(crate) fn take_from(&self, group: Pid, interrupted: bool) -> bool {
-        let Some((device, own)) = &self.found else { return false };
-        let was_there = self.given && hand_over(device, group, *own);
-        if was_there && interrupted {
-            let _ = kill_process_group(*own, process::Signal::INT);
+    /// Puts this process's group into the foreground if `group` is there, and returns whether it was.
+    pub(crate) fn reclaim_from(&self, group: Pid) -> bool {
+        let Some(tty) = &self.tty else { return false };
+        self.given && tty.hand_over(group, tty.own_group)
+    }
+
+    /// Sends SIGINT to this process's group, as Ctrl-C would.
+    pub(crate) fn interrupt_own_group(&self) {
+        if let Some(tty) = &self.tty {
+            let _ = kill_process_group(tty.own_group, process::Signal::INT);
         }
-        was_there
     }
 
     /// Returns whether `group` is in the foreground.
     pub(crate) fn is_foreground(&self, group: Pid) -> bool {
-        self.found.as_ref().is_some_and(|(device, _)| tcgetpgrp(device) == Ok(group))
+        self.tty.as_ref().is_some_and(|tty| tty.is_foreground(group))
     }
 
-    /// Whether the command has been in the foreground.
+    /// Returns whether the command has been in the foreground.
     pub(crate) fn was_given(&self) -> bool {
         self.given
     }
 
     /// Stops this process's group, as Ctrl-Z has stopped the command, and returns when the shell continues it.
     pub(crate) fn suspend(&self) {
-        if let Some((_, own)) = &self.found {
-            let _ = kill_process_group(*own, process::Signal::STOP);
+        if let Some(tty) = &self.tty {
+            let _ = kill_process_group(tty.own_group, process::Signal::STOP);
         }
     }
 
-    /// If this process is in the foreground, ends it by SIGINT itself: a shell ends its script only if it sees that.
-    pub(crate) fn end_by_interrupt(&self) {
+    /// If this process is in the foreground, terminates it by SIGINT: only then does a shell abort its script.
+    pub(crate) fn exit_by_sigint(&self) {
         // The kernel discards that signal for process 1, which would then abort.
-        if let Some((device, own)) = &self.found
-            && tcgetpgrp(device) == Ok(*own)
+        if let Some(tty) = &self.tty
+            && tty.is_foreground(tty.own_group)
             && !is_init()
         {
             // If it fails, there is still the exit status.
@@ -92,33 +99,43 @@ impl Terminal {
     }
 }
 
+impl Tty {
+    /// Returns `None` without a controlling terminal, or if this process's group is outside of this PID namespace.
+    fn open() -> Option<Self> {
+        let device = File::open("/dev/tty").ok()?;
+        let own_group = Pid::from_raw(current_process().ok()?.group)?;
+        Some(Self { device, own_group })
+    }
+
+    fn is_foreground(&self, group: Pid) -> bool {
+        tcgetpgrp(&self.device) == Ok(group)
+    }
+
+    /// Replaces `from` with `to` in the foreground, and returns whether that has succeeded. If the shell has put
+    /// another group there in the meantime, that one stays.
+    fn hand_over(&self, from: Pid, to: Pid) -> bool {
+        self.is_foreground(from) && with_sigttou_blocked(|| tcsetpgrp(&self.device, to)).is_ok()
+    }
+}
+
 /// Returns whether a shell with job control has started this process's group, and can continue it after a stop.
-pub(crate) fn is_a_job() -> bool {
-    let mut process = current_process().ok();
-    while let Some(member) = process {
-        process = read_process(member.parent).ok().flatten();
-        if let Some(parent) = process.as_ref().filter(|parent| parent.group != member.group) {
+///
+/// That is the case if the nearest ancestor in another group is in the same session.
+pub(crate) fn is_shell_job() -> bool {
+    let Ok(mut member) = current_process() else { return false };
+    while let Ok(Some(parent)) = read_process(member.parent) {
+        if parent.group != member.group {
             return parent.session == member.session;
         }
+        member = parent;
     }
     false
 }
 
-/// Returns this process's group, unless that is outside of this PID namespace.
-fn own_group() -> Option<Pid> {
-    Pid::from_raw(current_process().ok()?.group)
-}
-
-/// If the shell has put another group there meanwhile, that one stays.
-fn hand_over(device: &File, from: Pid, to: Pid) -> bool {
-    tcgetpgrp(device) == Ok(from) && unstopped(|| tcsetpgrp(device, to)).is_ok()
-}
-
-/// Runs `body` without being stopped for touching the terminal from the background.
-fn unstopped(body: impl FnOnce() -> rustix::io::Result<()>) -> io::Result<()> {
-    let touching = SigSet::from(Signal::SIGTTOU);
-    let before = touching.thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
-    let done = body();
-    before.thread_set_mask()?;
-    Ok(done?)
+/// Runs `body` without being stopped for accessing the terminal from the background.
+fn with_sigttou_blocked(body: impl FnOnce() -> rustix::io::Result<()>) -> io::Result<()> {
+    let previous_mask = SigSet::from(Signal::SIGTTOU).thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+    let result = body();
+    previous_mask.thread_set_mask()?;
+    Ok(result?)
 }

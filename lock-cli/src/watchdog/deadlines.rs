@@ -30,14 +30,15 @@ impl Sender {
 
     /// Returns the socket for the watchdog's [`Receiver`].
     pub(super) fn receiving_end(&self) -> BorrowedFd<'_> {
-        self.receiver.0.as_fd()
+        self.receiver.socket.as_fd()
     }
 
     /// If this fails, the watchdog keeps an earlier deadline, which is safe.
     pub(super) fn send(&self, deadline: Deadline) {
         let line = deadline.to_line();
         while self.socket.send(line.as_bytes()).is_err() {
-            if self.receiver.next().is_none() {
+            let discarded = self.receiver.next();
+            if discarded.is_none() {
                 // The watchdog has just emptied the queue.
                 let _ = self.socket.send(line.as_bytes());
                 return;
@@ -48,7 +49,9 @@ impl Sender {
 
 /// The watchdog's side. It never blocks.
 #[derive(Debug)]
-pub(super) struct Receiver(UnixDatagram);
+pub(super) struct Receiver {
+    socket: UnixDatagram,
+}
 
 impl Receiver {
     pub(super) fn new(socket: OwnedFd) -> io::Result<Self> {
@@ -56,11 +59,11 @@ impl Receiver {
         fcntl_setfd(&socket, FdFlags::CLOEXEC)?;
         let socket = UnixDatagram::from(socket);
         socket.set_nonblocking(true)?;
-        Ok(Self(socket))
+        Ok(Self { socket })
     }
 
     pub(super) fn into_async(self) -> io::Result<AsyncReceiver> {
-        Ok(AsyncReceiver { readiness: tokio::net::UnixDatagram::from_std(self.0.try_clone()?)?, receiver: self })
+        Ok(AsyncReceiver { readiness: tokio::net::UnixDatagram::from_std(self.socket.try_clone()?)?, receiver: self })
     }
 
     /// Empties the queue, and returns its last deadline.
@@ -70,7 +73,7 @@ impl Receiver {
 
     fn next(&self) -> Option<Deadline> {
         let mut buffer = [0; BUFFER_BYTES];
-        let length = self.0.recv(&mut buffer).ok()?;
+        let length = self.socket.recv(&mut buffer).ok()?;
         Deadline::from_line(str::from_utf8(&buffer[..length]).ok()?.trim_end())
     }
 }

@@ -18,9 +18,9 @@ use crate::process::Process;
 /// The interval between checks for processes whose exit raises no SIGCHLD here.
 pub(super) const POLL: Duration = Duration::from_millis(10);
 
-/// How often SIGKILL is sent to processes that stay: they belong to another user, or hang in the kernel. It is a count
-/// and not a time, since this process may be paused between a check and a kill for longer than any limit.
-const KILLS: u32 = 100;
+/// How often SIGKILL is sent to processes that survive: they belong to another user, or hang in the kernel. It is a
+/// count and not a time, since this process may be paused between a check and a kill for longer than any limit.
+const KILL_ATTEMPTS: u32 = 100;
 
 /// Makes orphaned descendants children of this process if possible, and keeps each child that exits until it is reaped.
 pub(super) fn adopt_orphans() -> io::Result<()> {
@@ -68,13 +68,15 @@ impl Descendants {
     /// Sends SIGTERM, and SIGCONT so that a stopped process handles it. Returns the processes that have received it.
     pub(super) async fn terminate(self) -> Vec<Process> {
         on_thread(move || {
-            let mut found = self.scan().unwrap_or_default();
-            found.retain(|process| {
-                let is_sent = !process.is_zombie && signal_process(process, Signal::TERM);
-                signal_process(process, Signal::CONT);
-                is_sent
-            });
-            found
+            let mut terminated = Vec::new();
+            for process in self.scan().unwrap_or_default() {
+                let is_sent = !process.is_zombie && signal_process(&process, Signal::TERM);
+                signal_process(&process, Signal::CONT);
+                if is_sent {
+                    terminated.push(process);
+                }
+            }
+            terminated
         })
         .await
     }
@@ -110,7 +112,7 @@ impl Descendants {
     ///
     /// `reap` has to reap this process's children, and return whether no descendant is left.
     pub(super) async fn kill_all(self, mut reap: impl FnMut() -> bool) -> bool {
-        for _ in 0..KILLS {
+        for _ in 0..KILL_ATTEMPTS {
             if reap() || on_thread(move || self.kill_blocking()).await {
                 return true;
             }
@@ -132,16 +134,24 @@ impl Descendants {
         let mut unvisited = children.remove(&self.root.map_or(own.id, Pid::as_raw_pid)).unwrap_or_default();
         while let Some(process) = unvisited.pop() {
             unvisited.extend(children.remove(&process.id).unwrap_or_default());
-            if (!process.is_zombie || process.parent == own.id)
-                && (self.includes_other_sessions || process.session == own.session)
-                && process.group != own.group
-                && self.excluded_group.is_none_or(|group| group.as_raw_pid() != process.group)
-            {
+            if self.includes(own, &process) {
                 found.push(process);
             }
         }
         found.sort_by_key(|process| process.id);
         found
+    }
+
+    /// Returns whether a descendant of this process, `own`, belongs to the selection.
+    fn includes(self, own: &Process, process: &Process) -> bool {
+        if process.is_zombie && process.parent != own.id {
+            return false;
+        }
+        if !self.includes_other_sessions && process.session != own.session {
+            return false;
+        }
+        let is_excluded = self.excluded_group.is_some_and(|group| group.as_raw_pid() == process.group);
+        process.group != own.group && !is_excluded
     }
 }
 

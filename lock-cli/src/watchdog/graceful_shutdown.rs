@@ -9,17 +9,19 @@ use crate::watchdog::messages::Ended;
 
 /// The signals that lockctl has forwarded to the command's process group.
 #[derive(Debug, Default)]
-pub(super) struct Forwarded(RefCell<Vec<Signal>>);
+pub(super) struct Forwarded {
+    signals: RefCell<Vec<Signal>>,
+}
 
 impl Forwarded {
     pub(super) fn add(&self, signal: Signal) {
         if !self.contains(signal) {
-            self.0.borrow_mut().push(signal);
+            self.signals.borrow_mut().push(signal);
         }
     }
 
     fn contains(&self, signal: Signal) -> bool {
-        self.0.borrow().contains(&signal)
+        self.signals.borrow().contains(&signal)
     }
 }
 
@@ -47,16 +49,19 @@ impl<'a> Shutdown<'a> {
             Signal::TERM => self.forwarded.contains(signal),
             // A terminal sends these to the group directly.
             Signal::INT | Signal::QUIT => self.forwarded.contains(signal) || was_fatal(signal),
-            // A command that has survived one of these took it as a request to reload, for example.
+            // A command that has survived one of these has treated it as a request to reload, for example.
             _ => self.forwarded.contains(signal) && was_fatal(signal),
         })
     }
 
-    /// Returns whether any of the processes that are `left` is shutting down.
-    pub(super) fn is_in_progress(&mut self, left: &[Process]) -> bool {
-        // Otherwise no further signal could be forwarded to the group.
-        let Some(signal) = self.signal().filter(|_| group_exists(self.group)) else { return false };
-        let mut members = left.iter().filter(|process| process.group == self.group.as_raw_pid());
+    /// Returns whether any of the `leftovers` is shutting down.
+    pub(super) fn is_in_progress(&mut self, leftovers: &[Process]) -> bool {
+        let Some(signal) = self.signal() else { return false };
+        if !group_exists(self.group) {
+            // No further signal could be forwarded to the group.
+            return false;
+        }
+        let mut members = leftovers.iter().filter(|process| process.group == self.group.as_raw_pid());
         if signal == Signal::TERM {
             return members.next().is_some();
         }

@@ -1,4 +1,4 @@
-//! The command's process group.
+//! Sends signals to the command's process group.
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::sync::Semaphore;
 
@@ -20,7 +20,8 @@ pub(super) fn forward(group: Pid, signal: Signal) {
     // A flood of signals must not start a scan for each.
     static SCANS: Semaphore = Semaphore::const_new(4);
     let needs_scan = !ADOPTS_ORPHANS && !matches!(signal, Signal::TSTP | Signal::CONT);
-    let Some(permit) = SCANS.try_acquire().ok().filter(|_| needs_scan) else {
+    let permit = if needs_scan { SCANS.try_acquire().ok() } else { None };
+    let Some(permit) = permit else {
         signal_group(group, signal);
         return;
     };

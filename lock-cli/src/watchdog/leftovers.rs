@@ -5,9 +5,9 @@ use tokio::time::{Instant, timeout};
 
 use crate::process::Process;
 use crate::watchdog::descendants::{Descendants, POLL};
+use crate::watchdog::graceful_shutdown::{Forwarded, Shutdown};
 use crate::watchdog::messages::FromWatchdog;
 use crate::watchdog::process_tree::ProcessTree;
-use crate::watchdog::graceful_shutdown::{Forwarded, Shutdown};
 use crate::watchdog::socket::Reports;
 
 /// The longest linger time after a shutdown. It only has to let a log filter finish.
@@ -29,7 +29,8 @@ pub(super) async fn wait_for_all(
 ) -> bool {
     let ended = tree.command_exit().await;
     let mut shutdown = Shutdown::new(tree.group(), ended, forwarded);
-    if !tree.reap() && shutdown.signal().is_none() {
+    let has_leftovers = !tree.reap();
+    if has_leftovers && shutdown.signal().is_none() {
         reports.send(&FromWatchdog::Lingering);
     }
     let mut since = Instant::now();
@@ -38,40 +39,47 @@ pub(super) async fn wait_for_all(
             since = Instant::now();
             return false;
         }
-        since.elapsed() >= if shutdown.signal().is_some() { linger.min(AFTER_SHUTDOWN) } else { linger }
+        let limit = if shutdown.signal().is_some() { linger.min(AFTER_SHUTDOWN) } else { linger };
+        since.elapsed() >= limit
     };
     if wait_for_session(tree, has_lingered).await {
         return true;
     }
     let terminated = Descendants::IN_SESSION.terminate().await;
     if !terminated.is_empty() {
-        reports.send(&FromWatchdog::EndsRest(named(&terminated)));
+        reports.send(&FromWatchdog::TerminatedLeftovers(summarize(&terminated)));
     }
-    let since = Instant::now();
-    wait_for_session(tree, |_| since.elapsed() >= linger.max(MIN_GRACE)).await
-        || tree.kill(Descendants::IN_SESSION).await
+    let terminated_at = Instant::now();
+    let grace = linger.max(MIN_GRACE);
+    if wait_for_session(tree, |_| terminated_at.elapsed() >= grace).await {
+        return true;
+    }
+    tree.kill(Descendants::IN_SESSION).await
 }
 
-/// Waits until no descendant is left in the session, or until `gives_up` on those that are. Returns whether none is.
-async fn wait_for_session(tree: &mut ProcessTree, mut gives_up: impl FnMut(&[Process]) -> bool) -> bool {
+/// Waits until no descendant is left in the session, and returns true. Returns false as soon as `should_stop` returns
+/// true for the remaining ones.
+async fn wait_for_session(tree: &mut ProcessTree, mut should_stop: impl FnMut(&[Process]) -> bool) -> bool {
     let start = Instant::now();
     while !tree.reap() {
         let left = Descendants::IN_SESSION.list().await;
         if left.as_ref().is_ok_and(Vec::is_empty) {
             break;
         }
-        if gives_up(&left.unwrap_or_default()) {
+        if should_stop(&left.unwrap_or_default()) {
             return false;
         }
-        let _ = timeout((start.elapsed() / 20).clamp(POLL, MAX_POLL), tree.changed()).await;
+        let poll_interval = (start.elapsed() / 20).clamp(POLL, MAX_POLL);
+        let _ = timeout(poll_interval, tree.changed()).await;
     }
     true
 }
 
 /// Names the first of these processes, and counts the others, so that the report fits into the socket.
-fn named(processes: &[Process]) -> String {
+fn summarize(processes: &[Process]) -> String {
     const NAMED: usize = 5;
     let first: Vec<_> = processes.iter().take(NAMED).map(ToString::to_string).collect();
     let more = processes.len() - first.len();
-    first.join(", ") + &if more == 0 { String::new() } else { format!(" and {more} more") }
+    let names = first.join(", ");
+    if more == 0 { names } else { format!("{names} and {more} more") }
 }

@@ -26,7 +26,7 @@ pub(crate) struct Job {
     pub(crate) open_files: u64,
 }
 
-/// When the lease expires. The first follows the job, and the others have [a queue](super::deadlines) of their own.
+/// When the lease expires. The first follows the job, and the others use [a dedicated queue](super::deadlines).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Deadline {
     pub(crate) at: BootTime,
@@ -38,7 +38,7 @@ pub(crate) struct Deadline {
 pub(crate) enum ToWatchdog {
     /// Send this to the command.
     Signal(Signal),
-    /// The lock is lost: end the command now.
+    /// The lock is lost: kill the command now.
     Lost,
 }
 
@@ -47,20 +47,20 @@ pub(crate) enum ToWatchdog {
 pub(crate) enum FromWatchdog {
     /// The command runs, as the leader of this process group.
     Started(Pid),
-    /// The command could not be started: the system's error number.
+    /// The command could not be started: its `errno`.
     NotStarted(i32),
     /// This signal has stopped the command.
     Stopped(Signal),
-    /// The watchdog begins to end the command.
+    /// The watchdog begins to terminate the command, or does not start it, since the lease is lost or about to expire.
     CutShort,
     /// The command has exited without a signal, and has left processes behind.
     Lingering,
-    /// The watchdog ends these processes, which the command has left behind.
-    EndsRest(String),
+    /// The watchdog has sent SIGTERM to these processes, which the command has left behind.
+    TerminatedLeftovers(String),
     /// The command has ended, and its group with it.
     Ended(Ended),
-    /// Members of the group are left that can't be ended.
-    Left,
+    /// Some of the command's processes could not be killed.
+    Survivors,
 }
 
 /// How a command ended.
@@ -92,19 +92,23 @@ impl Job {
 
     pub(crate) fn from_line(line: &str) -> Option<Self> {
         let mut words = line.strip_prefix("run ")?.split(' ');
-        let linger = Duration::from_millis(words.next()?.parse::<u128>().ok()?.try_into().unwrap_or(u64::MAX));
+        let linger_millis: u128 = words.next()?.parse().ok()?;
+        let linger = Duration::from_millis(linger_millis.try_into().unwrap_or(u64::MAX));
         let open_files = words.next()?.parse().ok()?;
         let mut words = words.map(|word| percent_decode_str(word).collect::<Vec<u8>>());
-        let variables = words.by_ref().take_while(|word| word != COMMAND.as_bytes()).map(|variable| {
-            let variable = String::from_utf8(variable).ok()?;
-            Some(match variable.split_once('=') {
-                Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
-                None => (variable, None),
-            })
-        });
-        let variables = variables.collect::<Option<_>>()?;
+        let mut variables = Vec::new();
+        for word in words.by_ref().take_while(|word| word != COMMAND.as_bytes()) {
+            let variable = String::from_utf8(word).ok()?;
+            match variable.split_once('=') {
+                Some((name, value)) => variables.push((name.to_owned(), Some(value.to_owned()))),
+                None => variables.push((variable, None)),
+            }
+        }
         let command = words.map(OsString::from_vec).collect::<Vec<_>>();
-        Some(Self { command, variables, linger, open_files }).filter(|job| !job.command.is_empty())
+        if command.is_empty() {
+            return None;
+        }
+        Some(Self { command, variables, linger, open_files })
     }
 }
 
@@ -150,18 +154,21 @@ impl FromWatchdog {
             Self::Stopped(signal) => format!("stopped {}\n", signal.as_raw()),
             Self::CutShort => "cut-short\n".to_owned(),
             Self::Lingering => "lingering\n".to_owned(),
-            Self::EndsRest(processes) => format!("ends-rest {processes}\n"),
+            Self::TerminatedLeftovers(processes) => format!("ends-rest {processes}\n"),
             Self::Ended(Ended::Exited(status)) => format!("exited {status}\n"),
             Self::Ended(Ended::Killed(signal)) => format!("killed {signal}\n"),
-            Self::Left => "left\n".to_owned(),
+            Self::Survivors => "left\n".to_owned(),
         }
     }
 
     pub(crate) fn from_line(line: &str) -> Option<Self> {
         if let Some(processes) = line.strip_prefix("ends-rest ") {
-            return Some(Self::EndsRest(processes.to_owned()));
+            return Some(Self::TerminatedLeftovers(processes.to_owned()));
         }
-        let (word, number) = line.split_once(' ').map_or((line, None), |(word, rest)| (word, rest.parse().ok()));
+        let (word, number) = match line.split_once(' ') {
+            Some((word, rest)) => (word, rest.parse().ok()),
+            None => (line, None),
+        };
         match (word, number) {
             ("started", Some(group)) => Pid::from_raw(group).map(Self::Started),
             ("not-started", Some(errno)) => Some(Self::NotStarted(errno)),
@@ -170,7 +177,7 @@ impl FromWatchdog {
             ("lingering", None) => Some(Self::Lingering),
             ("exited", Some(status)) => Some(Self::Ended(Ended::Exited(status))),
             ("killed", Some(signal)) => Some(Self::Ended(Ended::Killed(signal))),
-            ("left", None) => Some(Self::Left),
+            ("left", None) => Some(Self::Survivors),
             _ => None,
         }
     }
@@ -194,10 +201,10 @@ mod tests {
             FromWatchdog::Stopped(Signal::TSTP),
             FromWatchdog::CutShort,
             FromWatchdog::Lingering,
-            FromWatchdog::EndsRest("sleep (process 7)".to_owned()),
+            FromWatchdog::TerminatedLeftovers("sleep (process 7)".to_owned()),
             FromWatchdog::Ended(Ended::Exited(3)),
             FromWatchdog::Ended(Ended::Killed(34)),
-            FromWatchdog::Left,
+            FromWatchdog::Survivors,
         ] {
             assert_eq!(FromWatchdog::from_line(message.to_line().strip_suffix('\n').unwrap()), Some(message));
         }

@@ -1,17 +1,17 @@
-//! The process that starts the command, and terminates it before the lease expires, whatever becomes of lockctl.
+//! The process that starts the command, and terminates it before the lease expires, whatever happens to lockctl.
 //!
 //! While the lease is safe, it forwards signals and waits for the command and its [leftovers]. Once the lease is lost
 //! or about to expire, or lockctl is gone, it terminates all descendants on the schedule of a [`Termination`].
 
 mod deadlines;
 mod descendants;
+mod graceful_shutdown;
 mod group;
 pub(crate) mod handle;
-pub(crate) mod pid1;
 mod leftovers;
 pub(crate) mod messages;
+pub(crate) mod pid1;
 mod process_tree;
-mod graceful_shutdown;
 mod socket;
 mod spawn;
 pub(crate) mod termination;
@@ -28,16 +28,16 @@ use tokio::runtime::Builder;
 use crate::platform;
 use crate::signals::{unblock, unignored};
 use crate::watchdog::descendants::{Descendants, adopt_orphans};
+use crate::watchdog::graceful_shutdown::Forwarded;
 use crate::watchdog::group::{forward, signal_group};
 use crate::watchdog::leftovers::wait_for_all;
 use crate::watchdog::messages::{FromWatchdog, ToWatchdog};
 use crate::watchdog::process_tree::ProcessTree;
-use crate::watchdog::graceful_shutdown::Forwarded;
-use crate::watchdog::socket::{Orders, Reports, Socket};
+use crate::watchdog::socket::{Reports, Requests, Socket};
 use crate::watchdog::spawn::spawn;
-use crate::watchdog::termination::{ORPHAN_GRACE, Termination, has_come};
+use crate::watchdog::termination::{ORPHAN_GRACE, Termination, sleep_until_and_yield};
 
-/// Signals that would end or stop a watchdog. It has to live until the command's process tree is gone.
+/// Signals that would terminate or stop a watchdog. It has to live until the command's process tree is gone.
 const SURVIVED: [Signal; 7] =
     [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2, Signal::TSTP];
 
@@ -49,7 +49,7 @@ const SURVIVED: [Signal; 7] =
 pub(crate) fn watch_over() -> io::Result<()> {
     platform::name_watchdog()?;
     adopt_orphans()?;
-    // If they were ignored or blocked, they would be in the command too.
+    // They get a handler, since the command would inherit ignored or blocked signals.
     for signal in unignored(&SURVIVED)? {
         signal_hook::flag::register(signal.as_raw(), Arc::default())?;
     }
@@ -57,8 +57,8 @@ pub(crate) fn watch_over() -> io::Result<()> {
     let reports = socket.reports()?;
     let Some(files) = socket.receive_files()? else { return Ok(()) };
     let Some(job) = socket.receive_job() else { return Ok(()) };
-    let Some(first) = socket.receive_deadline() else { return Ok(()) };
-    let deadline = files.deadlines.newest().unwrap_or(first);
+    let Some(first_deadline) = socket.receive_deadline() else { return Ok(()) };
+    let deadline = files.deadlines.newest().unwrap_or(first_deadline);
     let termination = Termination::before(deadline.at, deadline.ttl);
     let last_report = if termination.term_at() <= Clock::system().now() {
         FromWatchdog::CutShort
@@ -81,13 +81,14 @@ pub(crate) fn watch_over() -> io::Result<()> {
     Ok(())
 }
 
-/// Kills the command if `supervise` fails or panics, since it must not go on without a watchdog.
+/// Kills the command if `supervise` fails or panics, since it must not keep running without a watchdog.
 fn kill_on_failure<T>(group: Pid, supervise: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let result = catch_unwind(AssertUnwindSafe(supervise)).unwrap_or_else(|_| Err(io::Error::other("it panicked")));
-    result.inspect_err(|_| {
+    if result.is_err() {
         signal_group(group, Signal::KILL);
         Descendants::ALL.kill_blocking();
-    })
+    }
+    result
 }
 
 /// Supervises the command that leads `group`, and returns the last report.
@@ -102,11 +103,12 @@ async fn supervise(
     let mut tree = ProcessTree::new(group, reports.clone())?;
     let forwarded = Forwarded::default();
     let deadlines = deadlines.into_async()?;
-    let mut lease = Lease { orders: socket.into_orders()?, deadlines, termination, group, forwarded: &forwarded };
+    let mut lease = Lease { requests: socket.into_requests()?, deadlines, termination, group, forwarded: &forwarded };
     let exit = async {
         let is_gone = wait_for_all(&mut tree, linger, &forwarded, reports).await;
-        if !tree.reap() {
-            // A daemon is left. If lockctl has killed the command, its order is in the socket, and has to be read.
+        let has_daemon = !tree.reap();
+        if has_daemon {
+            // If lockctl has killed the command, its request is in the socket, and has to be read.
             tokio::task::yield_now().await;
         }
         is_gone
@@ -115,7 +117,8 @@ async fn supervise(
         biased;
         () = lease.next_step() => {
             reports.send(&FromWatchdog::CutShort);
-            if lease.termination.begin(Clock::system().now()) {
+            let has_time_for_sigterm = lease.termination.begin(Clock::system().now());
+            if has_time_for_sigterm {
                 tokio::select! {
                     biased;
                     () = tree.terminate() => {}
@@ -126,12 +129,15 @@ async fn supervise(
         }
         is_gone = exit => is_gone,
     };
-    Ok(tree.ended().filter(|_| is_gone).map_or(FromWatchdog::Left, FromWatchdog::Ended))
+    match tree.ended() {
+        Some(ended) if is_gone => Ok(FromWatchdog::Ended(ended)),
+        _ => Ok(FromWatchdog::Survivors),
+    }
 }
 
-/// The lease, as lockctl's orders describe it.
+/// The lease, as lockctl's messages describe it.
 struct Lease<'a> {
-    orders: Orders,
+    requests: Requests,
     deadlines: deadlines::AsyncReceiver,
     termination: Termination,
     group: Pid,
@@ -139,30 +145,31 @@ struct Lease<'a> {
 }
 
 impl Lease<'_> {
-    /// Follows orders until the next step of the termination is due. Cancel safe.
+    /// Handles lockctl's messages until the next step of the termination is due. Cancel safe.
     async fn next_step(&mut self) {
         let clock = Clock::system();
         let mut jumps = std::pin::pin!(clock.notice_jumps());
         loop {
             tokio::select! {
                 biased;
-                order = self.orders.next(), if self.orders.are_open() => match order {
+                request = self.requests.next(), if self.requests.are_open() => match request {
                     Some(ToWatchdog::Signal(signal)) => {
                         self.forwarded.add(signal);
                         forward(self.group, signal);
                     }
                     Some(ToWatchdog::Lost) => return self.termination.end_within(Duration::ZERO, clock.now()),
+                    // lockctl is gone.
                     None => {
-                        self.follow_extensions();
+                        self.apply_queued_extensions();
                         self.termination.end_within(ORPHAN_GRACE, clock.now());
                     }
                 },
-                Ok(deadline) = self.deadlines.changed(), if self.orders.are_open() => {
+                Ok(deadline) = self.deadlines.changed(), if self.requests.are_open() => {
                     self.termination.extend(deadline.at, deadline.ttl);
                 }
-                () = has_come(self.termination.next_step_at(), &clock) => {
+                () = sleep_until_and_yield(self.termination.next_step_at(), &clock) => {
                     // After a stop of this process, the timer can be ready before the runtime has seen the queue.
-                    self.follow_extensions();
+                    self.apply_queued_extensions();
                     if self.termination.next_step_at() <= clock.now() {
                         return;
                     }
@@ -172,7 +179,7 @@ impl Lease<'_> {
         }
     }
 
-    fn follow_extensions(&mut self) {
+    fn apply_queued_extensions(&mut self) {
         if let Some(deadline) = self.deadlines.receiver.newest() {
             self.termination.extend(deadline.at, deadline.ttl);
         }

@@ -1,4 +1,4 @@
-//! The duty of process 1 in a container.
+//! Reaps orphans if lockctl is process 1 of a container.
 use std::{io, process};
 
 use rustix::process::{Pid, Signal, WaitOptions, getpid, waitpid};
@@ -18,15 +18,23 @@ pub(super) fn reap_orphans(watchdog: Pid) -> io::Result<()> {
     let mut exits = signal(SignalKind::child())?;
     tokio::spawn(async move {
         loop {
-            let zombies = candidates(getpid()).unwrap_or_default().into_iter().filter(|process| process.is_zombie);
-            for zombie in zombies.filter_map(|zombie| Pid::from_raw(zombie.id)).filter(|zombie| *zombie != watchdog) {
-                // This fails if it is another process's child, or has been reaped in the meantime.
-                let _ = waitpid(Some(zombie), WaitOptions::NOHANG);
-            }
+            reap_zombies_except(watchdog);
             if exits.recv().await.is_none() {
                 return;
             }
         }
     });
     Ok(())
+}
+
+fn reap_zombies_except(watchdog: Pid) {
+    for process in candidates(getpid()).unwrap_or_default() {
+        if process.is_zombie
+            && let Some(zombie) = Pid::from_raw(process.id)
+            && zombie != watchdog
+        {
+            // This fails if it is another process's child, or has been reaped in the meantime.
+            let _ = waitpid(Some(zombie), WaitOptions::NOHANG);
+        }
+    }
 }

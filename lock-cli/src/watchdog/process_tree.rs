@@ -69,16 +69,17 @@ impl ProcessTree {
         }
     }
 
-    /// Sends SIGTERM to every process, and waits for their exit. None gets it twice: many programs take a second
-    /// SIGTERM as an order to exit immediately.
+    /// Sends SIGTERM to every process, and waits for their exit. None gets it twice: many programs treat a second
+    /// SIGTERM as a request to exit immediately.
     pub(super) async fn terminate(&mut self) {
         if !ADOPTS_ORPHANS {
             // They cannot be found after their parents have exited.
             let _ = Descendants::ALL.list().await;
         }
-        let signalled = Some(self.group).filter(|group| signal_group(*group, Signal::TERM));
+        let group_exists = signal_group(self.group, Signal::TERM);
+        let signalled_group = if group_exists { Some(self.group) } else { None };
         signal_group(self.group, Signal::CONT);
-        Descendants::ALL.outside_of(signalled).terminate().await;
+        Descendants::ALL.outside_of(signalled_group).terminate().await;
         while !self.reap() {
             self.changed().await;
         }
@@ -102,19 +103,23 @@ impl ProcessTree {
                 other => return matches!(other, Err(Errno::CHILD)) && !orphans_remain(),
             };
             if let Some(signal) = status.stopping_signal().and_then(Signal::from_named_raw) {
-                self.stopped(child, signal);
+                self.report_stop(child, signal);
                 continue;
             }
-            self.representative.take_if(|representative| *representative == child);
+            if self.representative == Some(child) {
+                self.representative = None;
+            }
             if child == self.group && self.ended.is_none() {
-                let killed = || status.terminating_signal().map(Ended::Killed);
-                self.ended = status.exit_status().map(Ended::Exited).or_else(killed);
+                self.ended = match status.exit_status() {
+                    Some(code) => Some(Ended::Exited(code)),
+                    None => status.terminating_signal().map(Ended::Killed),
+                };
             }
         }
     }
 
     /// Ctrl-Z stops the whole group, and lockctl expects one report of it.
-    fn stopped(&mut self, child: Pid, signal: Signal) {
+    fn report_stop(&mut self, child: Pid, signal: Signal) {
         let is_in_group = |process: Process| process.group == self.group.as_raw_pid();
         if self.representative.is_none() && read_process(child.as_raw_pid()).ok().flatten().is_some_and(is_in_group) {
             self.representative = Some(child);

@@ -5,11 +5,11 @@ use lock_core::internal::stop_margin;
 use lock_core::{BootTime, Clock};
 
 /// The command gets SIGKILL when a tenth of the TTL is left, and at most 1 s. The rest is for the kernel, which
-/// needs milliseconds to end a group of processes and more on a machine that is short of memory.
+/// needs milliseconds to kill a process group, and more on a machine that is short of memory.
 const KILL_FRACTION: u32 = 10;
 const KILL_AT_MOST: Duration = Duration::from_secs(1);
 
-/// How long the command may take to end after lockctl itself is gone. Everything has to be over within a second then.
+/// How long the command may take to exit after lockctl itself is gone. All processes have to be gone within 1 s.
 pub(super) const ORPHAN_GRACE: Duration = Duration::from_millis(400);
 
 /// The schedule of the two signals.
@@ -40,7 +40,7 @@ impl Termination {
         if self.has_begun { self.kill_at } else { self.term_at }
     }
 
-    /// Follows an extension of the lease, unless the command is already on its way out.
+    /// Applies an extension of the lease, unless the termination has begun.
     pub(super) fn extend(&mut self, deadline: BootTime, ttl: Duration) {
         if !self.has_begun {
             *self = Self::before(deadline, ttl);
@@ -62,7 +62,7 @@ impl Termination {
 
 /// Waits for `moment`, and then until the runtime has polled its sockets. After a stop, timers fire before the messages
 /// that arrived in the meantime are read.
-pub(crate) async fn has_come(moment: BootTime, clock: &Clock) {
+pub(crate) async fn sleep_until_and_yield(moment: BootTime, clock: &Clock) {
     clock.sleep_until(moment).await;
     tokio::task::yield_now().await;
 }

@@ -16,7 +16,8 @@ pub(crate) fn read_process(id: i32) -> io::Result<Option<Process>> {
 
 fn parse(id: i32, stat: &str) -> Option<Process> {
     // The program's name may contain anything, and ends with the last parenthesis.
-    let (program, fields) = stat.split_once('(')?.1.rsplit_once(") ")?;
+    let (_id, after_id) = stat.split_once('(')?;
+    let (program, fields) = after_id.rsplit_once(") ")?;
     let fields = Vec::from_iter(fields.split(' '));
     // As proc_pid_stat(5) numbers them.
     let field = |number: usize| fields.get(number - 3);
@@ -88,7 +89,7 @@ fn numbered_entries(directory: &str) -> io::Result<Vec<i32>> {
     Ok(numbers)
 }
 
-/// Tells a process that has exited or is hidden from other errors, such as a lack of descriptors.
+/// Returns `None` for a process that has exited or is hidden. Other errors, such as a lack of descriptors, are kept.
 fn if_visible<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result.as_ref().err().and_then(Errno::from_io_error) {
         Some(Errno::NOENT | Errno::SRCH | Errno::ACCESS | Errno::PERM) => Ok(None),

@@ -1,4 +1,5 @@
-//! Tests the port's assumptions on the user's machine, with real runs of lockctl in a temporary directory.
+//! The checks that `lockctl doctor` adds on macOS. They test the port's assumptions on the user's machine, with real
+//! runs of lockctl in a temporary directory.
 use std::error::Error;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
@@ -69,13 +70,13 @@ async fn trial(check: &'static str, expected: &str, run: impl AsyncFnOnce(&Path)
 
 async fn leftovers(directory: &Path) -> Outcome {
     let mut run = Run::start(directory, "read -r _ <&1 & echo $PPID").await?;
-    run.holds_until_its_input_ends().await
+    run.check_held_until_input_ends().await
 }
 
 async fn watchdog(directory: &Path) -> Outcome {
     let mut run = Run::start(directory, "trap '' TERM; read -r _ <&1 & echo $PPID; wait").await?;
     run.signal(Signal::KILL)?;
-    run.ends().await
+    run.wait_for_exit_and_release().await
 }
 
 async fn liveness(directory: &Path) -> Outcome {
@@ -84,7 +85,7 @@ async fn liveness(directory: &Path) -> Outcome {
     run.signal(Signal::STOP)?;
     kill_process(run.watchdog, Signal::KILL)?;
     run.signal(Signal::KILL)?;
-    run.holds_until_its_input_ends().await
+    run.check_held_until_input_ends().await
 }
 
 async fn signals(directory: &Path) -> Outcome {
@@ -93,7 +94,7 @@ async fn signals(directory: &Path) -> Outcome {
     run.signal(Signal::USR2)?;
     while run.line().await?.ok_or("the command did not receive SIGUSR2")? != "received" {}
     run.socket.shutdown().await?;
-    run.ends().await
+    run.wait_for_exit_and_release().await
 }
 
 /// A `lockctl run` with SIGHUP ignored. Its script prints the watchdog's ID, and exits at the latest when this is
@@ -146,7 +147,7 @@ impl Run {
         Ok(self.backend.inspect(&LockName::new(name)?).await?.is_some())
     }
 
-    async fn holds_until_its_input_ends(&mut self) -> Outcome {
+    async fn check_held_until_input_ends(&mut self) -> Outcome {
         sleep(OBSERVATION).await;
         if !self.is_held("Trial").await? {
             return Err("the lock was free while its process ran".into());
@@ -155,11 +156,11 @@ impl Run {
             return Err("names that differ in case share a lock".into());
         }
         self.socket.shutdown().await?;
-        self.ends().await
+        self.wait_for_exit_and_release().await
     }
 
     /// Waits until all processes have exited, and the lock is free.
-    async fn ends(&mut self) -> Outcome {
+    async fn wait_for_exit_and_release(&mut self) -> Outcome {
         while self.line().await?.is_some() {}
         while self.is_held("Trial").await? {
             sleep(Duration::from_millis(10)).await;

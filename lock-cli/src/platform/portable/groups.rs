@@ -8,7 +8,9 @@ use crate::process::Process;
 
 /// The command's process groups, by ID.
 #[derive(Debug)]
-pub(super) struct Groups(BTreeMap<i32, Group>);
+pub(super) struct Groups {
+    by_id: BTreeMap<i32, Group>,
+}
 
 #[derive(Debug)]
 struct Group {
@@ -19,35 +21,39 @@ struct Group {
 
 impl Groups {
     pub(super) const fn new() -> Self {
-        Self(BTreeMap::new())
+        Self { by_id: BTreeMap::new() }
     }
 
     pub(super) fn insert(&mut self, id: i32, session: i32) {
-        self.0.insert(id, Group { session, is_killed: false });
+        self.by_id.insert(id, Group { session, is_killed: false });
     }
 
     pub(super) fn retain(&mut self, exists: impl Fn(i32) -> bool) {
-        self.0.retain(|id, _| exists(*id));
+        self.by_id.retain(|id, _| exists(*id));
     }
 
     pub(super) fn contains(&self, id: i32) -> bool {
-        self.0.contains_key(&id)
+        self.by_id.contains_key(&id)
     }
 
     pub(super) fn mark_killed(&mut self, id: i32) {
-        self.0.entry(id).and_modify(|group| group.is_killed = true);
+        self.by_id.entry(id).and_modify(|group| group.is_killed = true);
     }
 
     /// Adds the groups that the members' descendants have created.
     pub(super) fn trace(&mut self, listing: &[Process], session_of: impl Fn(i32) -> Option<i32>) {
-        let by_id: HashMap<i32, &Process> = listing.iter().map(|process| (process.id, process)).collect();
+        let processes: HashMap<i32, &Process> = listing.iter().map(|process| (process.id, process)).collect();
         loop {
-            let is_child = |process: &Process| by_id.get(&process.parent).is_some_and(|it| self.contains(it.group));
+            let is_child_of_member =
+                |process: &Process| processes.get(&process.parent).is_some_and(|parent| self.contains(parent.group));
             // A descendant can also join an unrelated group, whose members must be spared.
-            let is_unrelated = |group: i32| group <= 1 || by_id.get(&group).is_some_and(|leader| !is_child(leader));
-            let mut new =
-                listing.iter().filter(|it| !self.contains(it.group) && is_child(it) && !is_unrelated(it.group));
-            let Some((id, session)) = new.find_map(|it| Some((it.group, session_of(it.id)?))) else { return };
+            let is_unrelated =
+                |group: i32| group <= 1 || processes.get(&group).is_some_and(|leader| !is_child_of_member(leader));
+            let mut in_new_groups = listing.iter().filter(|process| {
+                !self.contains(process.group) && is_child_of_member(process) && !is_unrelated(process.group)
+            });
+            let new_group = in_new_groups.find_map(|process| Some((process.group, session_of(process.id)?)));
+            let Some((id, session)) = new_group else { return };
             self.insert(id, session);
         }
     }
@@ -58,14 +64,14 @@ impl Groups {
     /// and it can miss a process that was being forked.
     pub(super) fn members(&self, listing: Option<Vec<Process>>, parent: i32) -> Vec<Process> {
         let mut found = Vec::new();
-        for (&id, &Group { session, is_killed }) in &self.0 {
-            let count = found.len();
+        for (&id, &Group { session, is_killed }) in &self.by_id {
+            let count_before = found.len();
             let members = listing.iter().flatten().filter(|process| process.group == id && !process.is_zombie);
             found.extend(members.map(|member| Process { parent, session, ..member.clone() }));
             let whole = Process { id: -id, parent, group: id, session, ..Process::default() };
             if listing.is_none() {
                 found.push(whole);
-            } else if found.len() == count && !is_killed {
+            } else if found.len() == count_before && !is_killed {
                 // It may consist of zombies that are never reaped, so it must not count as shutting down.
                 found.push(Process { group: -1, ..whole });
             }

@@ -3,10 +3,10 @@
 //! This process remembers the command's [process groups](groups) instead. The kernel reports whether a group exists,
 //! so a command that leaves nothing behind needs no [listing](ps).
 
-mod groups;
-mod system_programs;
-mod ps;
 mod doctor;
+mod groups;
+mod ps;
+mod system_programs;
 
 use std::os::unix::process::parent_id;
 use std::path::PathBuf;
@@ -20,9 +20,9 @@ use rustix::io::Errno;
 use rustix::net::SendFlags;
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group, test_kill_process_group};
 
+pub(crate) use self::doctor::diagnose;
 use self::groups::Groups;
 pub(crate) use self::system_programs::ignored_signals;
-pub(crate) use self::doctor::diagnose;
 use crate::exit::Failure;
 use crate::process::Process;
 
@@ -85,7 +85,10 @@ pub(crate) fn group_exists_below(_watchdog: Pid, group: Pid) -> bool {
 /// Reads only the IDs. The parent of another process is 0 if `ps` fails.
 pub(crate) fn read_process(id: i32) -> io::Result<Option<Process>> {
     let pid = Some(unistd::Pid::from_raw(id));
-    let (1.., Ok(group), Ok(session)) = (id, getpgid(pid), getsid(pid)) else { return Ok(None) };
+    if id < 1 {
+        return Ok(None);
+    }
+    let (Ok(group), Ok(session)) = (getpgid(pid), getsid(pid)) else { return Ok(None) };
     let parent = if id == getpid().as_raw_pid() {
         parent_id().cast_signed()
     } else {
@@ -112,7 +115,8 @@ pub(crate) fn signal_process(process: &Process, signal: Signal) -> bool {
     }
     let is_sent = group_exists(id) && kill_process_group(id, signal).is_ok();
     // On macOS a fork can evade the signal, so it is repeated until it fails for lack of a live member.
-    if signal == Signal::KILL && !(is_sent && cfg!(target_os = "macos")) {
+    let must_repeat = is_sent && cfg!(target_os = "macos");
+    if signal == Signal::KILL && !must_repeat {
         groups().mark_killed(id.as_raw_pid());
     }
     is_sent
