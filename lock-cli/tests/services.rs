@@ -6,13 +6,13 @@ mod clients;
 mod compat;
 mod connect;
 mod defaults;
-mod hiccups;
 mod input;
 mod migration;
 mod network_faults;
 mod support;
 mod swap;
 mod takeover;
+mod transient_errors;
 
 use std::env;
 use std::process::ExitCode;
@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     clients::register(&mut tests);
     connect::register(&mut tests);
     defaults::register(&mut tests);
-    hiccups::register(&mut tests);
+    transient_errors::register(&mut tests);
     input::register(&mut tests);
     compat::register(&mut tests);
     migration::register(&mut tests);
