@@ -9,7 +9,8 @@ use crate::support::{Locks, Output, finished, pid};
 const STUBBORN: &str = "trap '' TERM; sleep 1000 & echo $$ $!; wait";
 
 pub(crate) async fn a_command_is_dead_before_the_next_holder_beside_6000_processes() {
-    let (crowd_directory, locks) = (Locks::new(), Locks::new());
+    let crowd_directory = Locks::new();
+    let locks = Locks::new();
     let mut crowd = Command::new(compile(&crowd_directory, include_str!("crowd.c"), &[]).await);
     let mut crowd = crowd.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     assert_eq!(Output::of(&mut crowd).line().await, "ready");

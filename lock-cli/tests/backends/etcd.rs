@@ -11,7 +11,8 @@ pub(super) async fn the_doctor_says_what_an_old_version_means() {
     // That is Debian's version. A newer one needs no fix.
     let is_old = finding["found"] == "etcd 3.4.23";
     let level = if is_old { "warning" } else { "good" };
-    assert_eq!((&finding["level"], status), (&level.into(), i32::from(is_old)), "{finding}");
+    let expected_status = if is_old { 1 } else { 0 };
+    assert_eq!((&finding["level"], status), (&level.into(), expected_status), "{finding}");
     assert_eq!(
         finding["consequence"].as_str().unwrap().contains("revoke the leases of held locks"),
         is_old,

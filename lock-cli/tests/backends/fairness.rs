@@ -49,7 +49,7 @@ pub(crate) async fn near_readers_do_not_starve_a_distant_writer(kind: Kind) {
     among_readers(&service, async { far.run(async |_| ()).await }).await.unwrap();
 }
 
-/// The order of arrival would put 15 grants into a wait.
+/// With strict FIFO order, each contender would wait for 15 other grants.
 pub(crate) async fn no_wait_among_16_contenders_lasts_two_rounds(kind: Kind) {
     let service = start(kind, 70).await;
     let mut locks = vec![lock(&service.url()).await];
@@ -61,7 +61,8 @@ pub(crate) async fn no_wait_among_16_contenders_lasts_two_rounds(kind: Kind) {
         while grants.get() < 100 {
             let before = grants.get();
             let guard = lock.acquire().await.unwrap();
-            let others = grants.replace(grants.get() + 1) - before;
+            let others = grants.get() - before;
+            grants.set(grants.get() + 1);
             assert!(others <= 32, "{others} grants during one wait");
             sleep(HOLD).await;
             guard.release().await.unwrap();

@@ -23,7 +23,8 @@ pub(crate) async fn lockctl_works_with_the_printed_schema() {
     assert!(done(&mut locks.lockctl(&["inspect", "b"])).await.stdout.contains("b/permit/"));
     assert_refused(&locks, &["--wait", "0"]).await;
     tokio::join!(job.finish(), permit.finish());
-    assert_eq!(locks.diagnosis("durability").await.1, 0);
+    let (_, doctor_status) = locks.diagnosis("durability").await;
+    assert_eq!(doctor_status, 0);
     let socket = server.directory().join("mysql.sock");
     for option in ["socket=link", "unix_socket=(link)"] {
         let setup = format!("ln -s {} link; export LOCK_URL='mysql://app@/shop?{option}'", socket.display());

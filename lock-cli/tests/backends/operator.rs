@@ -8,12 +8,12 @@ use lock_matrix::{Deployment, Kind};
 use serde_json::{Value, json};
 
 use crate::support::service::lists_waiters;
-use crate::support::{Locks, PATIENCE, done, within};
+use crate::support::{Locks, TEST_TIMEOUT, done, within};
 
 pub(crate) async fn holders_permits_and_waiters_are_shown(kind: Kind) {
     let deployment = Deployment::start(kind).await;
     let locks = Locks::at(deployment.url());
-    let client = || LockConfig::from(locks.url()).builder().unwrap().wait(PATIENCE * 3).build();
+    let client = || LockConfig::from(locks.url()).builder().unwrap().wait(TEST_TIMEOUT * 3).build();
     shows_waiters(&locks, kind, client).await;
     shows_permits(&locks, kind, client).await;
     names_holders_in_a_release(&locks, &client()).await;
@@ -29,7 +29,7 @@ async fn text(locks: &Locks, args: &[&str]) -> String {
 
 /// Returns the JSON of `inspect` once it has this many waiters.
 async fn with_waiters(locks: &Locks, args: &[&str], count: usize) -> Value {
-    within(PATIENCE, async {
+    within(TEST_TIMEOUT, async {
         loop {
             let shown = locks.json(&[&["inspect", "--json"], args].concat()).await;
             if shown["waiters"].as_array().unwrap().len() == count {
@@ -54,7 +54,7 @@ async fn shows_waiters(locks: &Locks, kind: Kind, client: impl Fn() -> LockClien
     let second = if matches!(kind, Kind::Redlock) { client().lock("job") } else { client().lock("job").shared() };
     // Where the order is best effort, it may overtake the first waiter, and then has to release the lock.
     let is_fifo = client().capabilities().order == Order::Fifo;
-    let _second = tokio::spawn(second.acquire().map_ok(move |guard| is_fifo.then_some(guard)));
+    let _second = tokio::spawn(second.acquire().map_ok(move |guard| if is_fifo { Some(guard) } else { None }));
     let waiters = with_waiters(locks, &["job"], 2).await["waiters"].take();
     assert_eq!((&waiters[0]["token"], &waiters[1]["mode"]), (&Value::Null, &json!(second.mode().as_str())));
     let shown = text(locks, &["inspect", "job"]).await;
@@ -95,7 +95,7 @@ async fn names_holders_in_a_release(locks: &Locks, client: &LockClient) {
     let released = release(&[]).await;
     assert!(released.starts_with("\"db\" was force-released\n\"db\" was held by pid "), "{released}");
     assert!(released.contains("(\"stuck\")") && released.ends_with(&token), "{released}");
-    within(PATIENCE, guard.lost()).await;
+    within(TEST_TIMEOUT, guard.lost()).await;
 
     let reader = async || client.lock("db").shared().await.unwrap();
     let readers = [reader().await, reader().await, reader().await];

@@ -12,18 +12,18 @@ use serde_json::json;
 
 use crate::support::BE_LOCKCTL;
 
-/// A service that was there at first, and has granted nothing since.
+/// A service that passes the preflight checks, and then grants nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Dead {
-    /// It refuses connections, so that nothing can have happened.
+    /// It refuses connections, so no request can have had an effect.
     Refusing,
     Silent,
-    /// It still tells who has a lock, and nobody has.
+    /// It still responds to `inspect`, and reports each lock as free.
     Loading,
 }
 
 impl Dead {
-    fn answer<T>(self) -> Result<T> {
+    fn fail<T>(self) -> Result<T> {
         let error = |message| Error::new(ErrorKind::Unavailable, message);
         Err(match self {
             Self::Refusing => error("connection refused")
@@ -46,54 +46,54 @@ impl Backend for Dead {
     }
 
     async fn try_acquire(&self, _: &Claim) -> Result<Attempt> {
-        self.answer()
+        self.fail()
     }
 
     async fn extend(&self, _: &Claim) -> Result<Extension> {
-        self.answer()
+        self.fail()
     }
 
     async fn release(&self, _: &Claim) -> Result<Release> {
-        self.answer()
+        self.fail()
     }
 
     async fn inspect(&self, _: &LockName) -> Result<Option<Holder>> {
-        if *self == Self::Loading { Ok(None) } else { self.answer() }
+        if *self == Self::Loading { Ok(None) } else { self.fail() }
     }
 }
 
-/// A `lockctl run` that waits this long for a lock of the service at this URL.
-fn waits_at(url: &str, wait: &str) -> Output {
+/// Runs `lockctl run --wait WAIT` on the service at `url`.
+fn run_with_wait(url: &str, wait: &str) -> Output {
     let mut lockctl = Command::new(std::env::current_exe().expect("this program has a path"));
-    // It limits the retries of a hiccup.
+    // `connect_timeout` limits the retries after a transient error.
     let config = json!({ "url": url, "connect_timeout": "200ms" }).to_string();
     lockctl.args(["run", "a", "--wait", wait, "--", "true"]).env("LOCK_CONFIG", config).env(BE_LOCKCTL, "");
     lockctl.env_remove("LOCK_URL");
     lockctl.output().expect("this program can be started again")
 }
 
-/// It also exits at once: it would say so if it had waited in vain for the clean-up.
+/// lockctl also exits immediately: it would print a second line if its clean-up had timed out.
 pub(super) async fn what_was_refused_leaves_nothing_to_be_told() {
-    let done = waits_at("refusing:", "100ms");
-    let told = String::from_utf8_lossy(&done.stderr);
-    assert_eq!((done.status.code(), told.lines().count()), (Some(69), 1), "{told}");
-    assert!(told.contains("connection refused"), "{told}");
+    let done = run_with_wait("refusing:", "100ms");
+    let stderr = String::from_utf8_lossy(&done.stderr);
+    assert_eq!((done.status.code(), stderr.lines().count()), (Some(69), 1), "{stderr}");
+    assert!(stderr.contains("connection refused"), "{stderr}");
 }
 
 pub(super) async fn what_may_have_happened_is_told() {
-    let done = waits_at("silent:", "100ms");
-    let told = String::from_utf8_lossy(&done.stderr);
-    assert_eq!(done.status.code(), Some(69), "{told}");
-    assert!(told.contains("may still have a claim on lock \"a\""), "{told}");
+    let done = run_with_wait("silent:", "100ms");
+    let stderr = String::from_utf8_lossy(&done.stderr);
+    assert_eq!(done.status.code(), Some(69), "{stderr}");
+    assert!(stderr.contains("may still have a claim on lock \"a\""), "{stderr}");
 }
 
 pub(super) async fn whoever_waits_for_a_free_lock_is_told_what_is_in_the_way() {
-    let done = waits_at("loading:", "5s");
-    let told = String::from_utf8_lossy(&done.stderr);
-    assert_eq!(done.status.code(), Some(69), "{told}");
+    let done = run_with_wait("loading:", "5s");
+    let stderr = String::from_utf8_lossy(&done.stderr);
+    assert_eq!(done.status.code(), Some(69), "{stderr}");
     assert!(
-        told.starts_with("lockctl: still waiting, although the lock is free: lock \"a\": it is loading its data"),
-        "{told}"
+        stderr.starts_with("lockctl: still waiting, although the lock is free: lock \"a\": it is loading its data"),
+        "{stderr}"
     );
 }
 

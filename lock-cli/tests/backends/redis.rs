@@ -1,4 +1,4 @@
-//! lockctl over a real Redis: processes that count, holders that are killed, stopped and cut off, a server that forgets.
+//! lockctl on a real Redis: mutual exclusion, data loss, permissions, `doctor` and `lock_delay`.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use lock_lab::{Data, Direction, Flow, Relay, Server, USUAL_TTL, redis};
 use serde_json::json;
 
 use crate::support::counter::{PROCESSES, ROUNDS, count};
-use crate::support::service::{assert_failed, assert_ran, tell};
+use crate::support::service::{assert_failed, assert_ran, redis_command};
 use crate::support::{Locks, done};
 
 async fn start() -> Server {
@@ -33,7 +33,7 @@ pub(super) async fn tokens_rise_over_lost_data() {
         match loss {
             "nothing" => {}
             "restart" => server.restart(Data::Lost).await.unwrap(),
-            command => drop(tell(&server, command).await),
+            command => drop(redis_command(&server, command).await),
         }
         let done = done(&mut locks.run("a", &[], "echo $LOCK_TOKEN")).await;
         tokens.push(done.stdout.trim_end().parse::<u64>().unwrap());
@@ -43,10 +43,11 @@ pub(super) async fn tokens_rise_over_lost_data() {
 
 pub(super) async fn each_trouble_has_its_status_and_no_output_has_the_password() {
     let server = start().await;
-    tell(&server, "ACL SETUSER ann on >hunter2 ~* &* +@all").await;
-    tell(&server, "ACL SETUSER bob on >hunter2 ~* &* +@all -@scripting").await;
-    tell(&server, "ACL SETUSER default off").await;
-    let (address, dead) = (server.address(), start().await);
+    redis_command(&server, "ACL SETUSER ann on >hunter2 ~* &* +@all").await;
+    redis_command(&server, "ACL SETUSER bob on >hunter2 ~* &* +@all -@scripting").await;
+    redis_command(&server, "ACL SETUSER default off").await;
+    let address = server.address();
+    let dead = start().await;
     dead.kill().unwrap();
     for (url, status) in [
         (format!("redis://ann:hunter2@{address}"), 0),
@@ -68,17 +69,19 @@ pub(super) async fn each_trouble_has_its_status_and_no_output_has_the_password()
 
 pub(super) async fn a_denied_release_names_its_cause() {
     let server = start().await;
-    tell(&server, "ACL SETUSER default -del").await;
+    redis_command(&server, "ACL SETUSER default -del").await;
     let run = done(&mut Locks::at(format!("redis://{}", server.address())).run("a", &[], "true")).await;
     assert!(run.status == Some(0) && run.stderr.contains("release") && run.stderr.contains("permission"), "{run:?}");
 }
 
 pub(super) async fn the_doctor_says_what_is_wrong_with_a_server_and_what_it_means() {
-    let (server, replica) = (start().await, start().await);
-    let (address, primary) = (server.address(), server.address().to_string().replace(':', " "));
-    tell(&replica, &format!("REPLICAOF {primary}")).await;
-    tell(&server, "ACL SETUSER ann on >hunter2 ~* &* +@all -publish").await;
-    tell(&server, "CONFIG SET maxmemory 100mb").await;
+    let server = start().await;
+    let replica = start().await;
+    let address = server.address();
+    let primary = server.address().to_string().replace(':', " ");
+    redis_command(&replica, &format!("REPLICAOF {primary}")).await;
+    redis_command(&server, "ACL SETUSER ann on >hunter2 ~* &* +@all -publish").await;
+    redis_command(&server, "CONFIG SET maxmemory 100mb").await;
     for (url, check, level, consequence, remedy, status) in [
         (format!("redis://{address}"), "eviction", "good", "", "", 0),
         (
@@ -97,7 +100,7 @@ pub(super) async fn the_doctor_says_what_is_wrong_with_a_server_and_what_it_mean
         assert!(finding["remedy"].as_str().unwrap().contains(remedy), "{finding}");
         assert!(!finding.to_string().contains("hunter2"), "{finding}");
     }
-    tell(&server, "CONFIG SET maxmemory-policy volatile-lru").await;
+    redis_command(&server, "CONFIG SET maxmemory-policy volatile-lru").await;
     for (options, level, status) in [("", "refused", 78), ("?eviction=allowed", "warning", 1)] {
         let (finding, ended) = Locks::at(format!("redis://{address}{options}")).diagnosis("eviction").await;
         assert_eq!((&finding["level"], ended), (&json!(level), status), "{finding}");
@@ -107,9 +110,11 @@ pub(super) async fn the_doctor_says_what_is_wrong_with_a_server_and_what_it_mean
 }
 
 pub(super) async fn fencing_tokens_go_on_rising_when_locks_move_to_another_service_and_back() {
-    let (server, elsewhere) = (start().await, Locks::new());
+    let server = start().await;
+    let elsewhere = Locks::new();
     let redis = format!("redis://{}", server.address());
-    let (config, mut last) = (elsewhere.path("locks.toml"), 0);
+    let config = elsewhere.path("locks.toml");
+    let mut last = 0;
     let mut offset = 0_u64;
     for (url, next) in
         [(redis.as_str(), elsewhere.url()), (elsewhere.url(), redis.as_str()), (redis.as_str(), elsewhere.url())]
@@ -133,13 +138,16 @@ pub(super) async fn a_command_always_has_time_for_the_tolerated_outage() {
     let mut redis = redis::Client::open(url.as_str()).unwrap().get_multiplexed_async_connection().await.unwrap();
     let _holder = Locks::at(url).holder("a", &[]).await;
     let needed = stop_margin(USUAL_TTL) + tolerated_outage(USUAL_TTL);
-    let (mut extensions, mut last) = (0, USUAL_TTL);
+    let mut extensions = 0;
+    let mut last = USUAL_TTL;
     // The first extension comes earlier than the others.
     while extensions < 2 {
         tokio::time::sleep(Duration::from_millis(100)).await;
         let left = Duration::from_millis(redis::cmd("PTTL").arg("lock:a").query_async(&mut redis).await.unwrap());
         assert!(left > needed, "{left:?} left");
-        extensions += u32::from(left > last);
+        if left > last {
+            extensions += 1;
+        }
         last = left;
     }
 }
@@ -147,7 +155,7 @@ pub(super) async fn a_command_always_has_time_for_the_tolerated_outage() {
 pub(super) async fn doctor_notes_a_missing_permission_for_watermarks() {
     let server = start().await;
     // Every key of a lock, but none that continues with a "w" after the tab.
-    tell(&server, "ACL SETUSER app on >secret +@all &* ~lock:? ~lock:?[^w]*").await;
+    redis_command(&server, "ACL SETUSER app on >secret +@all &* ~lock:? ~lock:?[^w]*").await;
     let locks = Locks::at(format!("redis://app:secret@{}", server.address()));
     assert_eq!(done(&mut locks.run("a", &[], "true")).await.status, Some(0));
     let (finding, _) = locks.diagnosis("watermarks").await;
@@ -166,7 +174,7 @@ pub(super) async fn a_lock_delay_fails_a_job_that_cannot_wait_and_delays_one_tha
     let (finding, status) = locks.diagnosis("lock_delay").await;
     assert_eq!((&finding["level"], status), (&json!("warning"), 1), "{finding}");
 
-    tell(&server, "FLUSHALL").await;
+    redis_command(&server, "FLUSHALL").await;
     let locks = with_delay("3s");
     let waited = done(&mut locks.run("a", &["--permits", "2"], "echo ran")).await;
     assert_ran(&waited);
@@ -199,7 +207,7 @@ pub(super) async fn clients_with_different_lock_delays_are_warned() {
     assert!(run(&short).await.contains(&format!("{WARNING} 6000s")));
     assert!(run(&long).await.contains(&format!("{WARNING} 600s")));
 
-    tell(&server, r#"DEL "lock:\tdelay values""#).await;
+    redis_command(&server, r#"DEL "lock:\tdelay values""#).await;
     assert!(!run(&short).await.contains(WARNING));
     assert!(doctor(&long).await.contains(WARNING));
 }

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use crate::support::Locks;
 use crate::support::counter::{PROCESSES, ROUNDS, count};
 
-/// Instead of a minute, for which each server would have to be up before the next one may die.
+/// With the default of a minute, each server would have to be up for that long before the next one may die.
 const LONGEST_LEASE: Duration = Duration::from_secs(3);
 
 pub(super) fn with_short_leases(url: &LockUrl) -> Result<RedlockBackend> {

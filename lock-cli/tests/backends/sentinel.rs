@@ -19,7 +19,7 @@ pub(crate) async fn a_command_survives_a_failover_with_the_ttl_that_doctor_advis
     let millis = 1000 * ttl.trim_end_matches('s').parse::<i64>().unwrap();
     let mut run = locks.run("a", &["--ttl", ttl], "cat");
     let mut holder = run.stdin(Stdio::piped()).spawn().unwrap();
-    // `wait` would close it.
+    // `Child::wait` would close the standard input, and so end the command.
     let input = holder.stdin.take();
     let percent_left = |response: &str| response.trim().trim_start_matches(':').parse().unwrap_or(0) * 100 / millis;
     // An extension is due after at least 90 % of its interval, which is a third of the TTL less 5 s.

@@ -77,9 +77,12 @@ impl Aws {
         let minio = Server::start(minio).await.unwrap();
         let issued = temporary_keys(minio.address()).await;
         let container = temporary_keys(minio.address()).await;
-        let keys = (issued.clone(), container.clone());
-        let (address, log) =
-            interceptor::start(minio.address(), move |request| simulate(request, &keys.0, &keys.1)).await;
+        let rule = {
+            let issued = issued.clone();
+            let container = container.clone();
+            move |request: &mut Request| simulate(request, &issued, &container)
+        };
+        let (address, log) = interceptor::start(minio.address(), rule).await;
         Self { _minio: minio, address, log, issued, container }
     }
 
@@ -102,13 +105,18 @@ impl Aws {
 }
 
 pub(super) fn root_variables() -> String {
-    format!("export AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={}", MINIO_KEYS.0, MINIO_KEYS.1)
+    let (id, secret) = MINIO_KEYS;
+    format!("export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY={secret}")
 }
 
 /// Returns the key ID and the region of a signature.
 pub(super) fn signer(request: &Request) -> Option<(String, String)> {
-    let mut scope = request.header("authorization")?.split_once("Credential=")?.1.split('/');
-    Some((scope.next()?.to_owned(), scope.nth(1)?.to_owned()))
+    let (_, credential) = request.header("authorization")?.split_once("Credential=")?;
+    let mut scope = credential.split('/');
+    let key_id = scope.next()?;
+    let _date = scope.next()?;
+    let region = scope.next()?;
+    Some((key_id.to_owned(), region.to_owned()))
 }
 
 fn simulate(request: &Request, issued: &Keys, container: &Keys) -> Option<String> {
@@ -147,7 +155,8 @@ async fn temporary_keys(minio: SocketAddr) -> Keys {
     *signed.method_mut() = "POST".parse().unwrap();
     *signed.uri_mut() = format!("http://{minio}/").parse().unwrap();
     signed.headers_mut().insert("content-type", "application/x-www-form-urlencoded".parse().unwrap());
-    let root = AwsCredential { key_id: MINIO_KEYS.0.into(), secret_key: MINIO_KEYS.1.into(), token: None };
+    let (id, secret) = MINIO_KEYS;
+    let root = AwsCredential { key_id: id.into(), secret_key: secret.into(), token: None };
     AwsAuthorizer::new(&root, "sts", "us-east-1").try_authorize(&mut signed, None).unwrap();
     let headers = signed.headers().iter().map(|(name, value)| format!("{name}: {}\r\n", value.to_str().unwrap()));
     let head =

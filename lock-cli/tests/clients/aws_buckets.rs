@@ -14,18 +14,23 @@ use crate::support::service::{assert_failed, assert_ran, forward};
 
 const RUN: &str = "lockctl run --url s3://shop/ci job echo ran";
 
+fn signed_region(request: &interceptor::Request) -> Option<String> {
+    let (_key_id, region) = signer(request)?;
+    Some(region)
+}
+
 pub(super) async fn the_region_and_a_checksum_are_corrected(client: Client) {
     let minio = Server::start(minio).await.unwrap();
     for (needs_region, needs_checksum) in [(false, false), (true, false), (false, true), (true, true)] {
         let (address, log) = interceptor::start(minio.address(), move |request| {
-            if needs_region && signer(request)?.1 != "eu-west-1" {
+            if needs_region && signed_region(request)? != "eu-west-1" {
                 let body = "<Error><Code>PermanentRedirect</Code></Error>";
                 return Some(response("301 X\r\nx-amz-bucket-region: eu-west-1", body));
             }
             let body = "<Error><Code>InvalidRequest</Code><Message>Content-MD5 OR x-amz-checksum- HTTP header is \
                         required for Put Object requests with Object Lock parameters</Message></Error>";
             let lacks_checksum = request.method() == "PUT" && !request.head.contains("x-amz-checksum-");
-            (needs_checksum && lacks_checksum).then(|| response("400 X", body))
+            if needs_checksum && lacks_checksum { Some(response("400 X", body)) } else { None }
         })
         .await;
         let setup = format!("{} AWS_ENDPOINT_URL=http://{address} AWS_REGION=us-west-2", root_variables());
@@ -33,7 +38,8 @@ pub(super) async fn the_region_and_a_checksum_are_corrected(client: Client) {
         assert_eq!(done.status, Some(0), "{done:?}");
         if client == Client::Lockctl {
             let log = log.lock().unwrap();
-            let redirected = log.iter().filter(|request| needs_region && signer(request).unwrap().1 != "eu-west-1");
+            let redirected =
+                log.iter().filter(|request| needs_region && signed_region(request).unwrap() != "eu-west-1");
             assert_eq!(redirected.count(), usize::from(needs_region));
             // Some servers reject the header.
             assert_eq!(log.iter().any(|request| request.head.contains("x-amz-checksum-")), needs_checksum);
@@ -185,8 +191,9 @@ pub(super) async fn the_manuals_lifecycle_rules_keep_the_others() {
     );
     assert_eq!(run(minio.address(), &put).await.status, Some(0));
     let denial = response("403 X", "<Error><Code>AccessDenied</Code></Error>");
-    let (unreadable, _) =
-        interceptor::start(minio.address(), move |it| (it.method() == "GET").then(|| denial.clone())).await;
+    let deny_reads =
+        move |request: &mut interceptor::Request| if request.method() == "GET" { Some(denial.clone()) } else { None };
+    let (unreadable, _) = interceptor::start(minio.address(), deny_reads).await;
     assert_ne!(run(unreadable, script).await.status, Some(0));
     assert_eq!(rules().await, std::slice::from_ref(&other));
     for _ in 0..2 {

@@ -12,8 +12,9 @@ const PAST: &str = "2020-01-01T00:00:00Z";
 
 /// Returns a home with these files, in which a word in capitals stands for the settings of a source.
 fn home(aws: &Aws, config: &str, credentials: &str) -> Home {
+    let (root_id, root_secret) = MINIO_KEYS;
     let expand = |text: &str| {
-        text.replace("ROOT", &format!("aws_access_key_id = {}\naws_secret_access_key = {}", MINIO_KEYS.0, MINIO_KEYS.1))
+        text.replace("ROOT", &format!("aws_access_key_id = {root_id}\naws_secret_access_key = {root_secret}"))
             .replace("DECOY", "aws_access_key_id = decoy\naws_secret_access_key = s3cret")
             .replace("CHAINED", &format!("role_arn = {CHAINED_ROLE}\nexternal_id = outside"))
             .replace("REAL_ROLE", "role_arn = arn:aws:iam::123456789012:role/real")
@@ -51,13 +52,13 @@ fn home(aws: &Aws, config: &str, credentials: &str) -> Home {
 
 pub(super) async fn each_source_has_its_place_in_the_order(client: Client) {
     let aws = Aws::start().await;
-    let root = Some(MINIO_KEYS.0);
+    let (root_id, root_secret) = MINIO_KEYS;
+    let root = Some(root_id);
     let issued = Some(&*aws.issued.id);
     let container = Some(&*aws.container.id);
     let dev = "export AWS_PROFILE=dev";
     let web = "export AWS_WEB_IDENTITY_TOKEN_FILE=token AWS_ROLE_ARN=arn:aws:iam::123456789012:role/web";
-    let indented =
-        format!("[default]\n  AWS_ACCESS_KEY_ID: {}\n  aws_secret_access_key={}", MINIO_KEYS.0, MINIO_KEYS.1);
+    let indented = format!("[default]\n  AWS_ACCESS_KEY_ID: {root_id}\n  aws_secret_access_key={root_secret}");
     for (setup, config, credentials, expected) in [
         ("", "", "", container),
         (dev, "[profile dev]\noutput = json", "[default]\nDECOY", container),
@@ -107,7 +108,7 @@ pub(super) async fn each_source_has_its_place_in_the_order(client: Client) {
     }
     let config = format!("[default]\nregion = eu-north-1\nendpoint_url = http://{}\nROOT", aws.address);
     assert_eq!(client.write(&home(&aws, &config, ""), "").await.status, Some(0));
-    assert_eq!(aws.signers(), [(MINIO_KEYS.0.into(), "eu-north-1".into())]);
+    assert_eq!(aws.signers(), [(root_id.into(), "eu-north-1".into())]);
 }
 
 /// `next` runs after lockctl has refreshed it.

@@ -8,15 +8,17 @@ use tokio::process::Command;
 use crate::support::{Done, done};
 
 /// A home directory, which is also the working directory of its commands.
-pub(super) struct Home(TempDir);
+pub(super) struct Home {
+    directory: TempDir,
+}
 
 impl Home {
     pub(super) fn new() -> Self {
-        Self(TempDir::new().unwrap())
+        Self { directory: TempDir::new().unwrap() }
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.directory.path().join(name)
     }
 
     pub(super) fn write(&self, name: &str, text: impl AsRef<[u8]>) {
@@ -33,8 +35,8 @@ impl Home {
         let lockctl = PathBuf::from(env!("CARGO_BIN_EXE_lockctl"));
         let path = format!("{}:{}", lockctl.parent().unwrap().display(), env::var("PATH").unwrap());
         let mut shell = Command::new("sh");
-        shell.args(["-c", script]).current_dir(&self.0).env_clear();
-        shell.env("PATH", path).env("HOME", self.0.path()).env("AWS_EC2_METADATA_DISABLED", "true");
+        shell.args(["-c", script]).current_dir(&self.directory).env_clear();
+        shell.env("PATH", path).env("HOME", self.directory.path()).env("AWS_EC2_METADATA_DISABLED", "true");
         done(shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true)).await
     }
 }

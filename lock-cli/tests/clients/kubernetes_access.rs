@@ -68,16 +68,15 @@ pub(super) async fn a_slow_sign_in_runs_once(cluster: &Kubernetes) {
     };
     let run = "lockctl run --url 'kubernetes://default?context=a&connect_timeout=2s'";
     let on_terminal = |command: &str| format!("echo 1234 | script -qec \"{command}\" /dev/null");
-    let commands = [on_terminal(KUBECTL), on_terminal(&format!("{run} a true")), format!("{run} -w 50s b true")];
-    let runs = tokio::join!(
-        sign_in("Always", &commands[0]),
-        sign_in("Always", &commands[1]),
-        sign_in("IfAvailable", &commands[2])
-    );
+    let kubectl = on_terminal(KUBECTL);
+    let interactive = on_terminal(&format!("{run} a true"));
+    let batch = format!("{run} -w 50s b true");
+    let (kubectl_runs, interactive_runs, batch_runs) =
+        tokio::join!(sign_in("Always", &kubectl), sign_in("Always", &interactive), sign_in("IfAvailable", &batch));
     let user = "exec: {apiVersion: client.authentication.k8s.io/v1, command: sh, interactiveMode: Always}";
     let unattended = home(cluster, &format!("server: 'https://{}'", cluster.api_server.address()), user);
     assert_failed(&unattended.run(RUN).await, 78, "requires a terminal");
-    assert_eq!([runs.0, runs.1, runs.2], ["code 1234\n", "code 1234\n", "code \n"]);
+    assert_eq!([kubectl_runs, interactive_runs, batch_runs], ["code 1234\n", "code 1234\n", "code \n"]);
 }
 
 pub(super) async fn doctor_reuses_its_leases_and_a_denial_names_the_lease_of_a_job(cluster: &Kubernetes) {

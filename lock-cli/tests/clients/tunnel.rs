@@ -41,7 +41,8 @@ impl Tunnel {
 }
 
 async fn serve(mut client: BufReader<TcpStream>, server: SocketAddr) -> io::Result<()> {
-    if client.fill_buf().await?.first() == Some(&5) {
+    let is_socks5 = client.fill_buf().await?.first() == Some(&5);
+    if is_socks5 {
         // Each of the two messages arrives whole: the methods, and the request.
         for response in [&[5, 0][..], &[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]] {
             assert!(client.read(&mut [0; 512]).await? > 0);
@@ -49,6 +50,7 @@ async fn serve(mut client: BufReader<TcpStream>, server: SocketAddr) -> io::Resu
         }
     } else {
         let mut head = String::new();
+        // The head ends with an empty line, which is only CRLF.
         while client.read_line(&mut head).await? > 2 {}
         if !head.starts_with("CONNECT ") || !head.contains(AUTHORIZATION) {
             return client.write_all(b"HTTP/1.1 407 X\r\nContent-Length: 0\r\n\r\n").await;

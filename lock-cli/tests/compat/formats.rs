@@ -17,26 +17,32 @@ use super::file_store::{PIPE, SLOT, deadline};
 use super::store::{Entries, dump, load, read_fixture};
 use crate::support::job::{Job, LABEL, assert_holders};
 use crate::support::version::Version;
-use crate::support::{Locks, PATIENCE, done};
+use crate::support::{Locks, TEST_TIMEOUT, done};
 
-/// Returns the formats that `version` only reads, and those that it also writes.
-fn formats(kind: Kind, version: Version) -> [&'static [&'static str]; 2] {
+/// The formats that one version of lockctl supports on one backend.
+struct Formats {
+    only_read: &'static [&'static str],
+    /// These are also read.
+    written: &'static [&'static str],
+}
+
+fn formats(kind: Kind, version: Version) -> Formats {
     match version {
         Version::Released("064b90e") => match kind {
-            Kind::File => [&["37a5ff3"], &["064b90e"]],
-            Kind::Redlock => [&["fence-fraction"], &["064b90e"]],
-            _ => [&[], &["064b90e"]],
+            Kind::File => Formats { only_read: &["37a5ff3"], written: &["064b90e"] },
+            Kind::Redlock => Formats { only_read: &["fence-fraction"], written: &["064b90e"] },
+            _ => Formats { only_read: &[], written: &["064b90e"] },
         },
         Version::Released("98077d3" | "b632b36b") | Version::Current => match kind {
-            Kind::File => [&["37a5ff3"], &["064b90e", "shared", "waiter"]],
-            Kind::Redis => [&[], &["064b90e", "shared", "waiter", "semaphore"]],
-            Kind::RedisCluster => [&["intent"], &["98077d3"]],
-            Kind::Redlock => [&["064b90e"], &["fence-fraction", "shared", "waiter"]],
-            Kind::Etcd | Kind::ZooKeeper => [&[], &["064b90e", "shared"]],
-            Kind::Postgres => [&[], &["schema-1", "shared", "waiter"]],
+            Kind::File => Formats { only_read: &["37a5ff3"], written: &["064b90e", "shared", "waiter"] },
+            Kind::Redis => Formats { only_read: &[], written: &["064b90e", "shared", "waiter", "semaphore"] },
+            Kind::RedisCluster => Formats { only_read: &["intent"], written: &["98077d3"] },
+            Kind::Redlock => Formats { only_read: &["064b90e"], written: &["fence-fraction", "shared", "waiter"] },
+            Kind::Etcd | Kind::ZooKeeper => Formats { only_read: &[], written: &["064b90e", "shared"] },
+            Kind::Postgres => Formats { only_read: &[], written: &["schema-1", "shared", "waiter"] },
             Kind::MySql | Kind::Kubernetes | Kind::S3 => match version {
-                Version::Current => [&["format-1"], &["queue"]],
-                Version::Released(_) => [&["queue"], &["format-1"]],
+                Version::Current => Formats { only_read: &["format-1"], written: &["queue"] },
+                Version::Released(_) => Formats { only_read: &["queue"], written: &["format-1"] },
             },
             _ => unreachable!("it has no released format"),
         },
@@ -70,7 +76,10 @@ struct StoredLock {
 impl StoredLock {
     /// Returns the name with which `lockctl run` acquires this lock, and its option for exclusive access.
     fn target(&self) -> (&str, &'static str) {
-        self.semaphore.as_deref().map_or((&self.name, "-x"), |semaphore| (semaphore, "--permits=1"))
+        match &self.semaphore {
+            Some(semaphore) => (semaphore, "--permits=1"),
+            None => (&self.name, "-x"),
+        }
     }
 }
 
@@ -81,7 +90,8 @@ fn locks_in(kind: Kind, formats: &[&str]) -> Vec<StoredLock> {
 /// A stored holder is reported in full and excludes other clients. The next token is above the stored one. A stored
 /// writer that waits blocks new readers.
 pub(crate) async fn are_read(kind: Kind, version: Version) {
-    for lock in locks_in(kind, &formats(kind, version).concat()) {
+    let Formats { only_read, written } = formats(kind, version);
+    for lock in locks_in(kind, &[only_read, written].concat()) {
         let deployment = Deployment::start(kind).await;
         let locks = Locks::at(deployment.url() + &lock.url_suffix).by(version.binary());
         let (name, exclusive) = lock.target();
@@ -95,7 +105,7 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
             "name": lock.name, "owner": "0123456789abcdef0123456789abcdef", "token": token, "label": LABEL,
             "host": "app-3", "pid": 4711, "since": "2023-11-14T22:13:20Z",
         });
-        let example = |template: &str| fill(template, |name| placeholder(name, &holder).0);
+        let example = |template: &str| fill(template, |name| placeholder(name, &holder).example);
         let entries = lock.entries.iter().map(|(key, value)| (example(key), example(value))).collect();
         let loaded = load(&deployment, &entries).await;
         if let Some(token) = loaded.token {
@@ -125,15 +135,19 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
 
 /// A held lock and its waiter are stored exactly as in the fixtures.
 pub(crate) async fn are_written(kind: Kind, version: Version) {
-    for lock in locks_in(kind, formats(kind, version)[1]).into_iter().filter(|lock| !lock.free) {
+    for lock in locks_in(kind, formats(kind, version).written).into_iter().filter(|lock| !lock.free) {
         let deployment = Deployment::start(kind).await;
         let locks = Locks::at(deployment.url() + &lock.url_suffix).by(version.binary());
         let (name, exclusive) = lock.target();
         let job = Job::start_with(&locks, name, &[if lock.shared { "-s" } else { exclusive }]).await;
-        let _waiter = lock.has_waiter.then(|| locks.run(name, &[exclusive, "--ttl", "20s"], "true").spawn().unwrap());
+        let _waiter = if lock.has_waiter {
+            Some(locks.run(name, &[exclusive, "--ttl", "20s"], "true").spawn().unwrap())
+        } else {
+            None
+        };
         // Only the stored data shows when the waiter has arrived.
         let clock = Clock::system();
-        let deadline = clock.now() + if lock.has_waiter { PATIENCE } else { Duration::ZERO };
+        let deadline = clock.now() + if lock.has_waiter { TEST_TIMEOUT } else { Duration::ZERO };
         loop {
             let stored = dump(&deployment).await;
             if matches(&stored, &lock.entries, &job.holder) {
@@ -150,13 +164,16 @@ pub(crate) async fn are_written(kind: Kind, version: Version) {
 fn matches(stored: &Entries, expected: &Entries, holder: &Value) -> bool {
     let text = |(key, value)| format!("{key} = {value}");
     let mut rest = Vec::from_iter(stored.iter().map(text));
-    let are_found = expected.iter().map(text).all(|entry| {
-        let pattern = fill(&regex::escape(&entry), |name| placeholder(name, holder).1);
+    for entry in expected.iter().map(text) {
+        let pattern = fill(&regex::escape(&entry), |name| placeholder(name, holder).pattern);
         let pattern = Regex::new(&format!("^{pattern}$")).unwrap();
-        rest.extract_if(.., |entry| pattern.is_match(entry)).count() == 1
-    });
+        let removed = rest.extract_if(.., |entry| pattern.is_match(entry)).count();
+        if removed != 1 {
+            return false;
+        }
+    }
     // The preflight checks of a cluster leave a token in a random slot of each shard.
-    are_found && rest.iter().all(|entry| entry.contains("}highest token = "))
+    rest.iter().all(|entry| entry.contains("}highest token = "))
 }
 
 fn unix_us_after(time: Duration) -> u128 {
@@ -167,10 +184,20 @@ fn fill(template: &str, value: impl Fn(&str) -> String) -> String {
     Regex::new(r"<(\w+)>").unwrap().replace_all(template, |found: &Captures<'_>| value(&found[1])).into_owned()
 }
 
-/// Returns a placeholder's value for loading, and the pattern that a written value has to match.
-fn placeholder(name: &str, holder: &Value) -> (String, String) {
-    let exactly = |value: &dyn ToString| (value.to_string(), regex::escape(&value.to_string()));
-    let like = |example: &dyn ToString, pattern: &str| (example.to_string(), pattern.to_owned());
+struct Placeholder {
+    /// The value for loading a fixture.
+    example: String,
+    /// The regular expression that a written value has to match.
+    pattern: String,
+}
+
+fn placeholder(name: &str, holder: &Value) -> Placeholder {
+    let exactly =
+        |value: &dyn ToString| Placeholder { example: value.to_string(), pattern: regex::escape(&value.to_string()) };
+    let like = |example: &dyn ToString, pattern: &str| Placeholder {
+        example: example.to_string(),
+        pattern: pattern.to_owned(),
+    };
     let token = holder["token"].as_u64().unwrap();
     let owner = holder["owner"].as_str().unwrap();
     match name {

@@ -7,7 +7,7 @@ use lock_matrix::Kind;
 use super::mixed::start;
 use crate::support::job::{Job, assert_holders};
 use crate::support::version::Version;
-use crate::support::{Locks, PATIENCE, assert_refused, done, finished, within};
+use crate::support::{Locks, TEST_TIMEOUT, assert_refused, done, finished, within};
 
 /// Readers of both versions hold one lock. A waiting writer of either blocks the other's new readers, and is woken by
 /// the last release.
@@ -66,18 +66,18 @@ pub(crate) async fn permits_have_one_limit(kind: Kind, release: Version) {
 /// A waiter of `version` with a lower limit does not block the additional permits, and keeps its turn for the others.
 pub(crate) async fn a_limit_is_raised(kind: Kind, version: Version) {
     let (_deployment, old, new) = start(kind, version).await;
-    let [kept, released] =
-        [Job::start_with(&old, "a", &["--permits=2"]).await, Job::start_with(&old, "a", &["--permits=2"]).await];
+    let kept = Job::start_with(&old, "a", &["--permits=2"]).await;
+    let released = Job::start_with(&old, "a", &["--permits=2"]).await;
     let standby = old.run("a", &["--permits=2"], "echo ran").spawn().unwrap();
-    within(PATIENCE, async { while new.inspect("a/gate").await.is_null() {} }).await;
-    let added =
+    within(TEST_TIMEOUT, async { while new.inspect("a/gate").await.is_null() {} }).await;
+    let (third, fourth) =
         tokio::join!(Job::start_with(&new, "a", &["--permits=4"]), Job::start_with(&new, "a", &["--permits=4"]));
-    let mut slots = [&added.0, &added.1].map(|job| job.holder["name"].as_str().unwrap());
+    let mut slots = [&third, &fourth].map(|job| job.holder["name"].as_str().unwrap());
     slots.sort_unstable();
     assert_eq!(slots, ["a/permit/2", "a/permit/3"]);
     released.finish().await;
     assert_eq!(finished(standby).await.stdout, "ran\n");
-    tokio::join!(kept.finish(), added.0.finish(), added.1.finish());
+    tokio::join!(kept.finish(), third.finish(), fourth.finish());
 }
 
 /// A period that one version has run is skipped by the other, also if both start it concurrently.

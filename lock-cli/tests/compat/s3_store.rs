@@ -38,12 +38,13 @@ fn padded(record: &str) -> String {
 }
 
 fn bucket(address: SocketAddr) -> AmazonS3 {
+    let (id, secret) = MINIO_KEYS;
     AmazonS3Builder::new()
         .with_endpoint(format!("http://{address}"))
         .with_allow_http(true)
         .with_bucket_name("shop")
-        .with_access_key_id(MINIO_KEYS.0)
-        .with_secret_access_key(MINIO_KEYS.1)
+        .with_access_key_id(id)
+        .with_secret_access_key(secret)
         .build()
         .unwrap()
 }

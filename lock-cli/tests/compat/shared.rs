@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::support::job::{Job, assert_holders};
 use crate::support::version::Version;
-use crate::support::{Locks, assert_refused, below, done, finished, pid};
+use crate::support::{Locks, assert_refused, descendants, done, finished, pid};
 
 async fn start_readers(locks: &Locks) -> [Job; 2] {
     [Job::start_shared(locks, "a").await, Job::start_shared(locks, "a").await]
@@ -40,7 +40,7 @@ pub(crate) async fn exclude_a_writer(kind: Kind, version: Version) {
     writer.finish().await;
 }
 
-/// Under contention, no reader sees a writer of `release` at work, and no such writer sees a reader.
+/// Under contention, no reader overlaps with a writer of `release`.
 pub(crate) async fn contend(kind: Kind, release: Version) {
     let deployment = Deployment::start(kind).await;
     let old = Locks::at(deployment.url()).by(release.binary());
@@ -77,10 +77,12 @@ pub(crate) async fn a_dead_reader_blocks(kind: Kind, release: Version) {
     let new = Locks::at(deployment.url());
     let kill_reader = async |ttl: &str| {
         let (reader, _) = new.holder("a", &["-s", "--ttl", ttl]).await;
-        let processes = [vec![pid(&reader)], below(pid(&reader))].concat();
+        let processes = [vec![pid(&reader)], descendants(pid(&reader))].concat();
         // All are stopped first, or lockctl or its watchdog would release the lock.
         for signal in [Signal::STOP, Signal::KILL] {
-            processes.iter().for_each(|process| _ = kill_process(*process, signal));
+            for process in &processes {
+                let _ = kill_process(*process, signal);
+            }
         }
         lock_matrix::until(async || new.inspect("a").await.is_null()).await;
     };

@@ -61,7 +61,8 @@ pub(crate) async fn load(deployment: &Deployment, entries: &Entries) -> Loaded {
             let client = zookeeper(addresses[0]).await;
             let options = |mode: CreateMode| mode.with_acls(Acls::anyone_all());
             for (path, data) in entries {
-                client.mkdir(path.rsplit_once('/').unwrap().0, &options(CreateMode::Container)).await.unwrap();
+                let (parent, _) = path.rsplit_once('/').unwrap();
+                client.mkdir(parent, &options(CreateMode::Container)).await.unwrap();
                 let (stat, _) = client.create(path, data.as_bytes(), &options(CreateMode::Ephemeral)).await.unwrap();
                 loaded.token = Some(stat.czxid.unsigned_abs());
             }

@@ -35,6 +35,7 @@ pub(crate) async fn are_stored_apart_from_locks(kind: Kind, version: Version) {
     assert_eq!(stored_watermarks(&deployment).await, expected.entries);
 
     assert_eq!(done(&mut new.lockctl(&["reset", &name])).await.status, Some(0));
-    assert_eq!(new.diagnosis("watermarks").await.0["level"], "good");
+    let (finding, _) = new.diagnosis("watermarks").await;
+    assert_eq!(finding["level"], "good");
     assert_eq!(stored_watermarks(&deployment).await, Entries::new());
 }

@@ -8,7 +8,7 @@ use tokio::process::{Child, Command};
 
 use crate::support::service::{assert_failed, assert_ran};
 use crate::support::version::Version::{self, Current};
-use crate::support::{Locks, Output, below, done, finished, pid, send, until};
+use crate::support::{Locks, Output, descendants, done, finished, pid, send, until};
 
 /// Returns whether this user can create the namespaces. In CI, the tests run regardless.
 pub(crate) fn are_permitted() -> bool {
@@ -64,7 +64,7 @@ pub(crate) async fn a_paused_holder_expires_on_time_in_any_time_namespace() {
     let mut pairs = Vec::new();
     for (locks, (theirs, ours)) in locks.iter().zip(TIME_NAMESPACES) {
         let holder = hold(locks, Current, theirs, ":").await;
-        send(Signal::STOP, below(pid(&holder))[0]);
+        send(Signal::STOP, descendants(pid(&holder))[0]);
         pairs.push((holder, container(locks, Current, ours, ":", &["run", "a", "echo", "ran"]).spawn().unwrap()));
     }
     for (_holder, waiter) in pairs {
@@ -88,7 +88,7 @@ pub(crate) async fn readers_share_a_lock_across_time_namespaces() {
         assert_failed(&done(&mut writer).await, 75, "is held");
     }
     let paused = readers.remove(0);
-    send(Signal::STOP, below(pid(&paused))[0]);
+    send(Signal::STOP, descendants(pid(&paused))[0]);
     for mut reader in readers {
         drop(reader.stdin.take());
         assert_eq!(finished(reader).await.status, Some(0));
@@ -133,7 +133,7 @@ pub(crate) async fn a_reboot_frees_the_lock_of_a_renamed_container() {
     let next = || container(&locks, Current, NAMESPACES, &named("new"), &["run", "-n", "a", "echo", "ran"]);
     // A live holder with a faked boot id keeps its lock.
     assert_failed(&done(&mut next()).await, 75, "is held by");
-    send(Signal::KILL, below(pid(&holder))[0]);
+    send(Signal::KILL, descendants(pid(&holder))[0]);
     finished(holder).await;
     assert_ran(&done(&mut next()).await);
 }
@@ -141,14 +141,14 @@ pub(crate) async fn a_reboot_frees_the_lock_of_a_renamed_container() {
 pub(crate) async fn process_1_reaps_orphans() {
     let locks = Locks::new();
     let mut holder = hold(&locks, Current, "--pid --mount-proc", ":").await;
-    let init = below(pid(&holder))[0];
-    let processes = below(init).len();
+    let init = descendants(pid(&holder))[0];
+    let processes = descendants(init).len();
     for _ in 0..3 {
         let mut probe = Command::new("nsenter");
         probe.args(["--target", &init.to_string(), "--user", "--preserve-credentials", "--pid"]);
         assert!(probe.args(["sh", "-c", "sleep 0.1 &"]).status().await.unwrap().success());
     }
-    until(|| below(init).len() == processes).await;
+    until(|| descendants(init).len() == processes).await;
     drop(holder.stdin.take());
     assert_eq!(finished(holder).await.status, Some(0));
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
 
-use crate::support::{PATIENCE, within};
+use crate::support::{TEST_TIMEOUT, within};
 
 const NEW_PASSWORD: &str = "hunter2-second";
 
@@ -94,7 +94,7 @@ pub(crate) async fn a_provider_is_called_for_each_connection(kind: Kind) {
     *token.lock().unwrap() = Some(PASSWORD);
     let locks = config.connect().await.unwrap();
     let guard = locks.lock("a").acquire().await.unwrap();
-    let extend = async || within(PATIENCE, async { while guard.extend(guard.ttl()).await.is_err() {} }).await;
+    let extend = async || within(TEST_TIMEOUT, async { while guard.extend(guard.ttl()).await.is_err() {} }).await;
     // The provider is ahead of the server, which still accepts the previous token.
     *token.lock().unwrap() = Some(NEW_PASSWORD);
     service.each_relay(Relay::reset);

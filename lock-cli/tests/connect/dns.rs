@@ -76,8 +76,9 @@ pub(crate) async fn a_bad_address_is_skipped(kind: Kind) {
 
 pub(crate) async fn a_proxy_may_drop_the_probe_of_an_address() {
     let service = Deployment::relayed(Kind::S3).await;
-    let (proxy, _) =
-        interceptor::start(service.addresses()[0], |it| (it.method() == "OPTIONS").then(String::new)).await;
+    let drop_probe =
+        |request: &mut interceptor::Request| if request.method() == "OPTIONS" { Some(String::new()) } else { None };
+    let (proxy, _) = interceptor::start(service.addresses()[0], drop_probe).await;
     service.relays[0].point_to(proxy);
     assert_runs(&resolver(0, "127.0.0.2 127.0.0.1").await, &service, "").await;
 }
@@ -116,7 +117,7 @@ async fn assert_outlives_its_ttl(mut holder: Child) {
     assert_eq!((done.status, done.stderr.as_str()), (Some(0), ""));
 }
 
-fn send(service: &Deployment, command: &str) {
+fn send_to_redis(service: &Deployment, command: &str) {
     let mut redis = redis::Client::open(format!("redis://{}", service.addresses()[0])).unwrap();
     redis::Cmd::new().arg(Vec::from_iter(command.split(' '))).exec(&mut redis).unwrap();
 }
@@ -130,7 +131,7 @@ pub(crate) async fn a_replica_is_skipped_and_a_second_primary_reported() {
     let found = doctor().await;
     assert!(found.status == Some(1) && found.stdout.contains("different primaries"), "{found:?}");
 
-    send(&other, &format!("REPLICAOF 127.0.0.1 {}", service.addresses()[0].port()));
+    send_to_redis(&other, &format!("REPLICAOF 127.0.0.1 {}", service.addresses()[0].port()));
     assert_runs(&dns, &service, "").await;
     assert_eq!(doctor().await.status, Some(0));
     // Without a primary, the replica cannot prove that a lock is free.
@@ -144,7 +145,7 @@ pub(crate) async fn a_rotation_does_not_wait_for_a_bad_address() {
     let service = Deployment::relayed(Kind::Redis).await;
     let file = service.servers()[0].directory().join("password");
     fs::write(&file, "first").unwrap();
-    send(&service, "CONFIG SET requirepass first");
+    send_to_redis(&service, "CONFIG SET requirepass first");
     let _unresponsive = listen(&service, "127.0.0.2").await;
     let dns = resolver(0, "127.0.0.2 127.0.0.1").await;
     let options = format!("password_file={}", file.display());

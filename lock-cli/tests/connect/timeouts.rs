@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::support::service::{assert_failed, assert_ran, connect_to, forward, run_on};
-use crate::support::{Locks, PATIENCE, done, within};
+use crate::support::{Locks, TEST_TIMEOUT, done, within};
 
 /// Longer than the default `op_timeout`.
 const STALL: Duration = Duration::from_millis(5500);
@@ -44,9 +44,9 @@ pub(crate) async fn a_slow_handshake_may_take_the_connect_timeout(kind: Kind) {
     }
     let url = service.url_for(Access { ports, options: "connect_timeout=1h".into(), ..service.access.clone() });
     let locks = lock_config::LockConfig::from(&url).builder().unwrap().ttl(Duration::from_secs(6)).build();
-    within(PATIENCE, locks.lock("a").acquire()).await.unwrap().release().await.unwrap();
+    within(TEST_TIMEOUT, locks.lock("a").acquire()).await.unwrap().release().await.unwrap();
     service.each_relay(Relay::forget);
-    assert!(within(PATIENCE, locks.lock("b").acquire()).await.unwrap().is_held());
+    assert!(within(TEST_TIMEOUT, locks.lock("b").acquire()).await.unwrap().is_held());
 }
 
 pub(crate) async fn connect_timeout_limits_connecting(kind: Kind) {
@@ -62,7 +62,7 @@ pub(crate) async fn a_dead_connection_is_replaced_despite_long_timeouts(kind: Ki
     let locks = connect_to(&service, json!({ "op_timeout": "1h", "ttl": "6s" })).await;
     locks.lock("a").acquire().await.unwrap().release().await.unwrap();
     service.each_relay(Relay::forget);
-    assert!(within(PATIENCE, locks.lock("b").acquire()).await.unwrap().is_held());
+    assert!(within(TEST_TIMEOUT, locks.lock("b").acquire()).await.unwrap().is_held());
 }
 
 pub(crate) async fn a_write_pause_is_not_a_dead_connection() {

@@ -44,7 +44,8 @@ pub(crate) async fn ssl_cert_reqs_has_the_spellings_of_redis_py() {
             "TLS failed",
         );
     }
-    assert_eq!(Locks::at(service.url_with("ssl_cert_reqs=none")).diagnosis("tls").await.1, 1);
+    let (_, doctor_status) = Locks::at(service.url_with("ssl_cert_reqs=none")).diagnosis("tls").await;
+    assert_eq!(doctor_status, 1);
 }
 
 pub(crate) async fn errors_are_sentences(kind: Kind) {
@@ -68,7 +69,7 @@ pub(crate) async fn errors_are_sentences(kind: Kind) {
         (format!("tls_verify=true&{}", certificate.identity()), 77, "not signed by a trusted authority"),
     ] {
         let message = match (message, kind) {
-            // These servers do not say what is wrong, and MinIO cannot require a certificate.
+            // These servers do not report the cause, and MinIO cannot require a certificate.
             ("client certificate", Kind::MySql) if options == ca => "Access denied",
             ("client certificate", Kind::Kubernetes) => "rejected the credentials",
             ("client certificate", Kind::S3) => continue,

@@ -25,9 +25,21 @@ enum Fault {
 
 struct Holders {
     jobs: Vec<Child>,
-    /// Each guard has its own client. A job's lease cannot be observed, so half of them extend as lockctl does, and
-    /// come with its stop margin.
-    guards: Vec<(LockGuard, bool)>,
+    guards: Vec<WatchedGuard>,
+}
+
+/// A guard with its own client.
+struct WatchedGuard {
+    guard: LockGuard,
+    /// Whether it extends as lockctl does, with a stop margin. Half of the guards do, because a job's lease cannot be
+    /// observed.
+    stops_early: bool,
+}
+
+/// The least time that a holder of each type had left.
+struct Margins {
+    library: Duration,
+    lockctl: Duration,
 }
 
 impl Holders {
@@ -43,20 +55,24 @@ impl Holders {
             let stops_early = number % 2 == 0;
             let builder = LockConfig::from(url).builder().unwrap();
             let client = if stops_early { builder.with_stop_margin() } else { builder }.build();
-            holders.guards.push((soon(client.lock(format!("guard {number}")).acquire()).await.unwrap(), stops_early));
+            let guard = soon(client.lock(format!("guard {number}")).acquire()).await.unwrap();
+            holders.guards.push(WatchedGuard { guard, stops_early });
         }
         holders
     }
 
-    /// Watches the leases for `duration`. Returns the least time that a library's holder and a job had left.
-    async fn margins(&self, duration: Duration) -> [Duration; 2] {
-        let mut margins = [Duration::MAX; 2];
+    /// Watches the leases for `duration`.
+    async fn margins(&self, duration: Duration) -> Margins {
+        let mut margins = Margins { library: Duration::MAX, lockctl: Duration::MAX };
         let _ = timeout(duration, async {
             loop {
-                for (guard, stops_early) in &self.guards {
-                    let reserved = if *stops_early { stop_margin(guard.ttl()) } else { Duration::ZERO };
-                    let margin = &mut margins[usize::from(*stops_early)];
-                    *margin = guard.remaining().saturating_sub(reserved).min(*margin);
+                for WatchedGuard { guard, stops_early } in &self.guards {
+                    if *stops_early {
+                        let until_stop = guard.remaining().saturating_sub(stop_margin(guard.ttl()));
+                        margins.lockctl = margins.lockctl.min(until_stop);
+                    } else {
+                        margins.library = margins.library.min(guard.remaining());
+                    }
                 }
                 sleep(Duration::from_millis(5)).await;
             }
@@ -97,7 +113,7 @@ async fn fail_leaders(ensemble: Ensemble) {
             ensemble.leader(Some(leader)).await;
             clock.now().since(began)
         };
-        let (election, [library, lockctl]) = tokio::join!(election, holders.margins(USUAL_TTL));
+        let (election, Margins { library, lockctl }) = tokio::join!(election, holders.margins(USUAL_TTL));
         let stopped = holders.jobs.iter_mut().filter_map(|job| job.try_wait().unwrap()).count();
         let result = format!(
             "{:?}, leader {fault:?}: election {election:.1?}, smallest margin {library:.1?} in the library and \
@@ -114,7 +130,7 @@ async fn fail_leaders(ensemble: Ensemble) {
         }
     }
     sleep(USUAL_TTL / 2).await;
-    for (guard, _) in holders.guards {
+    for WatchedGuard { guard, .. } in holders.guards {
         guard.finish().await.unwrap();
     }
     for job in holders.jobs {

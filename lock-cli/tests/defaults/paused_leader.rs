@@ -115,7 +115,8 @@ async fn start_pair(url: &str, name: &str, store: &Client) -> Pair {
     let lease = guard.lease();
     let holder_writes = tokio::spawn(count(store.clone(), guard.lease(), u64::MAX));
     let notified = tokio::spawn(async move { (lease.lost().await, Clock::system().now()) });
-    let (standby, store) = (lock(), store.clone());
+    let standby = lock();
+    let store = store.clone();
     let standby_writes = tokio::spawn(async move {
         let guard = standby.acquire().await.unwrap();
         count(store, guard.lease(), 5).await

@@ -56,16 +56,17 @@ fn damaged_lock(kind: Kind, name: &str, rng: &mut Rng) -> Entries {
                 .map(|valid| field(valid).parse::<u64>().unwrap_or(1));
             let holder =
                 json!({ "owner": field(OWNER), "shared": false, "token": token, "deadline": deadline, "about": about });
+            let holders = if is_held { vec![holder] } else { Vec::new() };
             let record = json!({
                 "format": 1, "name": name, "nonce": OWNER, "written": written, "highest": highest,
-                "holders": Vec::from_iter(is_held.then_some(holder)), "waiter": null,
+                "holders": holders, "waiter": null,
             });
-            [match kind {
+            let entry = match kind {
                 Kind::MySql => (format!("lock\n{name}"), format!("{OWNER}\n{record}\n{0}\n{0}", i64::MAX)),
                 Kind::S3 => (format!("ci/locks/{name}"), record.to_string()),
                 _ => (name.to_owned(), format!("annotations fencelock/record {record}\nlabels fencelock/kind lock")),
-            }]
-            .into()
+            };
+            [entry].into()
         }
         Kind::Postgres => {
             let token = field("5").parse::<i64>().unwrap_or(-1);

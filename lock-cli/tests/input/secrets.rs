@@ -65,7 +65,7 @@ pub(crate) async fn a_planted_secret_never_appears_in_output() {
     let mut rng = Rng::with_seed(1);
     for template in URLS {
         let url = template.replace("HOST", &host.address().to_string()).replace("ECHO", &echo.address().to_string());
-        let misplaced = MISPLACED.iter().filter(|_| *template != "SECRET");
+        let misplaced = if *template == "SECRET" { &[] } else { MISPLACED };
         for command in COMMANDS.iter().chain(misplaced) {
             // The second secret has unescaped punctuation, and is longer than what Redis echoes.
             let punctuation = char::from(*rng.choice(br#"@/?#%&=,; "'!*[\"#).unwrap());

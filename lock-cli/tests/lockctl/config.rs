@@ -30,7 +30,8 @@ async fn an_option_comes_before_a_variable_and_a_url_before_a_configuration() {
         let text = format!("url = \"URL\"\ntoken_offset = {number}000\n");
         file(&locks[number], "locks.toml", &text).to_str().unwrap().to_owned()
     };
-    let (option, variable) = (configured(1), configured(3));
+    let option = configured(1);
+    let variable = configured(3);
     let token_of = async |mut run: Command| done(&mut run).await.stdout.trim_end().parse::<u64>().unwrap();
 
     let mut all = run(&["--url", locks[0].url(), "--config", &option]);
@@ -46,14 +47,15 @@ async fn an_option_comes_before_a_variable_and_a_url_before_a_configuration() {
     one.env("LOCK_URL", "").env("LOCK_CONFIG", &variable);
     assert_eq!(token_of(one).await, 3001);
     for (number, locks) in locks.iter().enumerate() {
-        let token = fs::read_dir(locks.path("locks")).is_ok();
-        assert!(token, "service {number} was asked once");
+        let was_used = fs::read_dir(locks.path("locks")).is_ok();
+        assert!(was_used, "service {number} was asked once");
     }
 }
 
 #[tokio::test]
 async fn a_lockctl_in_the_command_inherits_all_of_the_configuration() {
-    let (locks, elsewhere) = (Locks::new(), Locks::new());
+    let locks = Locks::new();
+    let elsewhere = Locks::new();
     let table = "url = 'URL'\ntoken_offset = 5000\nlabel = 'configured'\nttl = '7s'\n";
     let file = file(&locks, "locks.toml", table);
     // The file may be gone by then, and the command elsewhere.
@@ -108,7 +110,7 @@ async fn the_configurations_times_count_unless_an_option_says_otherwise() {
 #[tokio::test]
 async fn what_is_wrong_in_a_configuration_is_told_without_its_secrets() {
     let locks = Locks::new();
-    for (text, told) in [
+    for (text, message) in [
         ("url = 'redis://me:hunter2@h'\nttl = -30\n", "invalid ttl -30"),
         ("url = 'redis://me:hunter2@h'\nttl = \n", "in line 2"),
         ("url = 'redis://me:hunter2@h\n", "in line 1"),
@@ -122,12 +124,13 @@ async fn what_is_wrong_in_a_configuration_is_told_without_its_secrets() {
         for mut run in [run(&["--config", file.to_str().unwrap()]), run(&[])] {
             let done = done(run.env("LOCK_CONFIG", &file)).await;
             assert_eq!(done.status, Some(78), "{text}: {done:?}");
-            assert!(done.stderr.contains(told) && !done.stderr.contains("hunter2"), "{text}: {done:?}");
+            assert!(done.stderr.contains(message) && !done.stderr.contains("hunter2"), "{text}: {done:?}");
         }
     }
-    for (variable, told) in [("/no/such/file", "/no/such/file"), ("{ \"url\": hunter2", "LOCK_CONFIG: invalid JSON")] {
+    for (variable, message) in [("/no/such/file", "/no/such/file"), ("{ \"url\": hunter2", "LOCK_CONFIG: invalid JSON")]
+    {
         let done = done(run(&[]).env("LOCK_CONFIG", variable)).await;
         assert_eq!(done.status, Some(78), "{done:?}");
-        assert!(done.stderr.contains(told) && !done.stderr.contains("hunter2"), "{done:?}");
+        assert!(done.stderr.contains(message) && !done.stderr.contains("hunter2"), "{done:?}");
     }
 }

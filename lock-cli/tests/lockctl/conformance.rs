@@ -8,9 +8,9 @@ async fn the_suite_runs_on_a_service_that_is_there() {
     locks.conform().await;
     let names = done(&mut locks.lockctl(&["conformance", "names_that"])).await;
     assert_eq!(names.status, Some(0), "{names:?}");
-    // Somebody's application may have a lock with a short name.
+    // An application on the same service may have a lock with a short name.
     assert!(names.stdout.contains("ignored (needs a dedicated service)"), "{names:?}");
-    // Nobody holds anything any more.
+    // The suite has released all its locks.
     assert_eq!(locks.json(&["list", "--json"]).await, serde_json::json!([]));
     let skipped = done(&mut locks.lockctl(&["conformance", "tokens_rise_over_a_restart"])).await;
     assert_eq!(skipped.status, Some(0), "{skipped:?}");

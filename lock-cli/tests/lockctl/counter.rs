@@ -13,7 +13,7 @@ async fn a_counter_comes_out_right() {
 async fn killed_holders_cost_their_ttl_and_nothing_else() {
     let count = count(&Locks::new(), "1s", |run| run % 10 == 9).await;
     count.assert_exclusive(PROCESSES * ROUNDS * 9 / 10);
-    let worst = count.costs.iter().max().unwrap();
-    assert!(count.costs.len() >= PROCESSES * ROUNDS / 10 - 1, "{:?}", count.costs);
+    let worst = count.recovery_times.iter().max().unwrap();
+    assert!(count.recovery_times.len() >= PROCESSES * ROUNDS / 10 - 1, "{:?}", count.recovery_times);
     assert!(*worst <= Duration::from_secs(2), "{worst:?}");
 }

@@ -19,7 +19,7 @@ pub(crate) async fn isolated_lockctl(locks: &Locks) -> Option<String> {
         env!("CARGO_BIN_EXE_lockctl"),
     );
     let probe = Command::new("sh").args(["-c", &format!("{lockctl} --version")]).output().await.unwrap();
-    probe.status.success().then_some(lockctl)
+    if probe.status.success() { Some(lockctl) } else { None }
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tokio::process::Child;
 
-use crate::support::{Done, Locks, Output, done, finished, lives, pid, send};
+use crate::support::{Done, Locks, Output, done, finished, is_alive, pid, send};
 
 /// Runs `lockctl run a COMMAND...` through env(1) with `option`.
 fn under_env(locks: &Locks, option: &str, command: &[&str]) -> Child {
@@ -48,7 +48,7 @@ async fn a_loss_kills_the_command_whatever_is_blocked_or_ignored() {
         assert_eq!(done(&mut locks.lockctl(&["release", "a", "--force"])).await.status, Some(0));
         let done = finished(lockctl).await;
         assert!(done.status == Some(70) && done.stderr.contains("force-released"), "{done:?}");
-        assert!(!members.into_iter().any(lives));
+        assert!(!members.into_iter().any(is_alive));
     }
 }
 
@@ -86,7 +86,8 @@ async fn a_low_hard_limit_is_enough_or_is_reported_immediately() {
         finished(holder).await;
         let done = finished(reader).await;
         let is_refused = done.status == Some(71) && done.stderr.contains(&format!("limit of {limit} (ulimit -n)"));
-        assert!(is_refused || done.status == Some(3) && done.stderr.is_empty(), "{limit}: {done:?}");
+        let has_run = done.status == Some(3) && done.stderr.is_empty();
+        assert!(is_refused || has_run, "{limit}: {done:?}");
         statuses.push(done.status);
     }
     statuses.dedup();

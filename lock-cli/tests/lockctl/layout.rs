@@ -28,7 +28,8 @@ async fn a_list_fits_the_terminal_and_stays_aligned() {
     }
     let piped = done(&mut locks.lockctl(&["list"])).await.stdout;
     assert_eq!(piped.lines().count(), 5, "{piped}");
-    let (narrow, wide) = (on_terminal(&locks, 80, "list").await, on_terminal(&locks, 300, "list").await);
+    let narrow = on_terminal(&locks, 80, "list").await;
+    let wide = on_terminal(&locks, 300, "list").await;
     assert!(wide.lines().nth(1).unwrap().contains(label), "{wide}");
     for table in [&piped, &narrow, &wide] {
         let columns = mode_columns(table);

@@ -9,7 +9,7 @@ use tokio::process::{Child, Command};
 use tokio::time::sleep;
 
 use crate::support::processes::{Stopped, compile, slow_proc};
-use crate::support::{Locks, Output, assert_refused, done, finished, lives, pid, send, state, until};
+use crate::support::{Locks, Output, assert_refused, done, finished, is_alive, pid, send, state, until};
 
 /// A server that logs each signal. It exits, after a last line, when the file `exit` exists.
 const SERVER: &str = r#"for signal in HUP INT QUIT TERM USR1; do trap "echo $signal" $signal; done
@@ -76,7 +76,8 @@ async fn the_lock_is_extended_until_the_leftovers_have_exited() {
 
 #[tokio::test]
 async fn what_outlasts_the_linger_time_gets_sigterm_and_then_sigkill() {
-    let (locks, clock) = (Locks::new(), Clock::system());
+    let locks = Locks::new();
+    let clock = Clock::system();
     let start = clock.now();
     let script = r#"sh -c "$SERVER" & read -r _; exit 3"#;
     let mut lockctl = run(&locks, &["--linger", "1.5"], script).stdin(std::process::Stdio::piped()).spawn().unwrap();
@@ -88,7 +89,7 @@ async fn what_outlasts_the_linger_time_gets_sigterm_and_then_sigkill() {
     let done = finished(lockctl).await;
     assert!(clock.now().since(start) >= Duration::from_secs(3));
     assert!(done.status == Some(3) && done.stderr.contains(&format!("sh (process {server})")), "{done:?}");
-    assert!(done.stderr.contains("--linger") && !lives(server), "{done:?}");
+    assert!(done.stderr.contains("--linger") && !is_alive(server), "{done:?}");
     assert_eq!(output.rest().await, [""; 0]);
 }
 
@@ -99,7 +100,7 @@ async fn a_daemon_that_detaches_after_the_exit_of_the_command_survives() {
         let mut run = run(&locks, &["--linger", "1h"], "(sleep 0.2; exec setsid sleep 60) >&- 2>&- & echo $!");
         let done = done(run.envs(preload.map(|library| ("LD_PRELOAD", library)))).await;
         let daemon = Pid::from_raw(done.stdout.trim_end().parse().unwrap()).unwrap();
-        assert_eq!((done.status, &*done.stderr, lives(daemon)), (Some(0), "", true));
+        assert_eq!((done.status, &*done.stderr, is_alive(daemon)), (Some(0), "", true));
         send(Signal::KILL, daemon);
         assert_eq!(locks.inspect("a").await, Value::Null);
     }
@@ -164,7 +165,7 @@ async fn a_process_that_the_signal_did_not_ask_to_exit_does_not_keep_the_lock() 
         send(signal, pid(&lockctl));
         let done = finished(lockctl).await;
         assert!(
-            matches!(done.status, Some(3 | 129)) && done.stderr.contains("left behind") && !lives(leftover),
+            matches!(done.status, Some(3 | 129)) && done.stderr.contains("left behind") && !is_alive(leftover),
             "{done:?}"
         );
     }
@@ -178,7 +179,7 @@ async fn a_signal_ends_a_long_linger_time() {
     let [command, leftover] = Output::of(&mut lockctl).pids().await.try_into().unwrap();
     until(|| state(command).is_none()).await;
     send(Signal::TERM, pid(&lockctl));
-    assert_eq!((finished(lockctl).await.status, lives(leftover)), (Some(3), false));
+    assert_eq!((finished(lockctl).await.status, is_alive(leftover)), (Some(3), false));
 }
 
 #[tokio::test]
@@ -208,7 +209,7 @@ async fn a_shutdown_ends_with_the_lock() {
     wrapped.signal(Signal::TERM, "TERM").await;
     assert_eq!(done(&mut locks.lockctl(&["release", "a", "--force"])).await.status, Some(0));
     assert_eq!(finished(wrapped.lockctl).await.status, Some(70));
-    assert!(!lives(wrapped.server));
+    assert!(!is_alive(wrapped.server));
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use lock_core::Clock;
 use rustix::process::{Resource, Rlimit, Signal, prlimit};
 
 use crate::support::processes::{Stopped, compile, slow_proc};
-use crate::support::{Locks, Output, PATIENCE, STAY, done, finished, lives, parent, pid, send, state, until};
+use crate::support::{Locks, Output, STAY, TEST_TIMEOUT, done, finished, is_alive, parent, pid, send, state, until};
 
 #[tokio::test]
 async fn the_command_of_a_stopped_lockctl_is_dead_before_the_next_holder_runs() {
@@ -29,19 +29,19 @@ async fn the_command_of_a_stopped_lockctl_is_dead_before_the_next_holder_runs() 
 async fn whoever_loses_the_lock_is_told_why_and_who_has_it_now() {
     let locks = Locks::new();
     let (holder, _) = locks.holder("a", &["--ttl", "1h"]).await;
-    // It must not look before the next one has the lock.
+    // The holder must not inspect the lock before the next holder has acquired it.
     let stopped = Stopped::new(pid(&holder));
     assert_eq!(done(&mut locks.lockctl(&["release", "a", "--force"])).await.status, Some(0));
     let (next, _) = locks.holder("a", &["--label", "the next"]).await;
     drop(stopped);
-    let told = finished(holder).await.stderr;
+    let stderr = finished(holder).await.stderr;
     assert!(
-        told.starts_with("lockctl: lock \"a\" was lost while the command ran: the lock was force-released"),
-        "{told}"
+        stderr.starts_with("lockctl: lock \"a\" was lost while the command ran: the lock was force-released"),
+        "{stderr}"
     );
     assert!(
-        told.contains(&format!("; it is now held by pid {} on ", pid(&next))) && told.contains("(\"the next\")"),
-        "{told}"
+        stderr.contains(&format!("; it is now held by pid {} on ", pid(&next))) && stderr.contains("(\"the next\")"),
+        "{stderr}"
     );
 }
 
@@ -50,14 +50,14 @@ async fn the_command_of_a_killed_lockctl_is_dead_within_a_second() {
     let locks = Locks::new();
     let (holder, members) = locks.holder("a", &["--ttl", "2s"]).await;
     send(Signal::KILL, pid(&holder));
-    assert!(until(|| !members.into_iter().any(lives)).await < Duration::from_secs(1));
+    assert!(until(|| !members.into_iter().any(is_alive)).await < Duration::from_secs(1));
     locks.next_runs_alone(members).await;
 }
 
 #[tokio::test]
 async fn the_lock_of_a_killed_lockctl_is_free_once_its_command_is_dead() {
     let locks = Locks::new();
-    // It does not end when it is asked to, and has left the session, as under su.
+    // The command ignores SIGTERM, and has left the session, as under su.
     let script = "trap '' TERM; setsid sh -c 'sleep 1000 & echo $$ $!; wait' & wait";
     let mut holder = locks.run("a", &["--ttl", "1h"], script).spawn().unwrap();
     let members = Output::of(&mut holder).pids().await.try_into().unwrap();
@@ -73,7 +73,7 @@ async fn the_command_of_a_killed_watchdog_is_killed_and_the_lock_given_back() {
     let holder = finished(holder).await;
     assert_eq!(holder.status, Some(70), "{holder:?}");
     assert!(holder.stderr.contains("watchdog"), "{holder:?}");
-    assert!(!members.into_iter().any(lives));
+    assert!(!members.into_iter().any(is_alive));
     assert_eq!(done(&mut locks.run("a", &["-n"], "exit 5")).await.status, Some(5));
 }
 
@@ -102,18 +102,18 @@ async fn a_pause_of_lockctl_does_not_save_what_a_killed_watchdog_has_left() {
     let (holder, members) = locks.holder("a", &["--ttl", "1h"]).await;
     let watchdog = parent(members[0]);
     send(Signal::KILL, watchdog);
-    // Once lockctl has asked how the watchdog ended, it is about to kill the command.
+    // Once lockctl has reaped the watchdog, it is about to kill the command.
     let clock = Clock::system();
-    let give_up = clock.now() + PATIENCE;
+    let deadline = clock.now() + TEST_TIMEOUT;
     while state(watchdog).is_some() {
-        assert!(clock.now() < give_up);
+        assert!(clock.now() < deadline);
     }
     let stopped = Stopped::new(pid(&holder));
-    // For longer than it tries.
+    // Longer than lockctl keeps trying to kill the command.
     tokio::time::sleep(Duration::from_secs(2)).await;
     drop(stopped);
     assert_eq!(finished(holder).await.status, Some(70));
-    assert!(!members.into_iter().any(lives));
+    assert!(!members.into_iter().any(is_alive));
 }
 
 #[tokio::test]
@@ -123,9 +123,9 @@ async fn a_stopped_watchdog_does_not_keep_the_command_of_a_lost_lock_alive() {
     let watchdog = parent(members[0]);
     let _stopped = Stopped::new(watchdog);
     assert_eq!(done(&mut locks.lockctl(&["release", "a", "--force"])).await.status, Some(0));
-    assert!(until(|| !members.into_iter().any(lives)).await < Duration::from_secs(1));
+    assert!(until(|| !members.into_iter().any(is_alive)).await < Duration::from_secs(1));
     assert_eq!(finished(holder).await.status, Some(70));
-    assert!(!lives(watchdog));
+    assert!(!is_alive(watchdog));
 }
 
 /// Each process alone kills the command's group in time, even if a scan of `/proc` takes longer than the lease.
@@ -169,7 +169,7 @@ async fn a_process_in_another_session_is_found_without_the_kernel_s_lists_of_chi
     let mut holder = holder.env("LD_PRELOAD", slow_proc(&locks, 0).await).spawn().unwrap();
     let daemon = Output::of(&mut holder).pids().await[0];
     send(Signal::KILL, pid(&holder));
-    until(|| !lives(daemon)).await;
+    until(|| !is_alive(daemon)).await;
 }
 
 /// As in an entry point that starts a helper and then executes lockctl, which adopts the helper's orphans.
@@ -184,7 +184,7 @@ async fn a_loss_spares_the_processes_of_an_earlier_child() {
     let daemon = Output::of(&mut holder).pids().await[0];
     until(|| parent(daemon) == pid(&holder)).await;
     assert_eq!(done(&mut locks.lockctl(&["release", "a", "--force"])).await.status, Some(0));
-    assert_eq!((finished(holder).await.status, lives(daemon)), (Some(70), true));
+    assert_eq!((finished(holder).await.status, is_alive(daemon)), (Some(70), true));
     send(Signal::KILL, daemon);
 }
 
@@ -204,7 +204,7 @@ async fn a_watchdog_that_has_not_listened_for_long_does_not_either() {
     }
     assert_eq!(done(&mut locks.lockctl(&["release", "a", "--force"])).await.status, Some(0));
     assert_eq!(finished(holder).await.status, Some(70));
-    until(|| !members.into_iter().chain([watchdog]).any(lives)).await;
+    until(|| !members.into_iter().chain([watchdog]).any(is_alive)).await;
 }
 
 #[tokio::test]
@@ -241,7 +241,7 @@ async fn a_running_command_outlives_a_full_disk_and_a_new_one_is_told_of_it() {
 #[tokio::test]
 async fn a_watchdog_that_goes_on_after_a_stop_hears_of_the_extensions_first() {
     let locks = Locks::new();
-    // Longer than the command may run without an extension, and without any answer.
+    // Longer than the command may run without an extension, and without any response.
     for stop in [Duration::from_millis(2900), Duration::from_secs(6)] {
         let mut run = locks.run("a", &["--ttl", "3s"], "echo $$; read -r word; exit 3");
         let mut run = run.stdin(Stdio::piped()).spawn().unwrap();
@@ -249,7 +249,7 @@ async fn a_watchdog_that_goes_on_after_a_stop_hears_of_the_extensions_first() {
         let stopped = Stopped::new(parent(command));
         tokio::time::sleep(stop).await;
         drop(stopped);
-        // This gives it time to do something wrong.
+        // A faulty watchdog would kill the command during this time.
         tokio::time::sleep(Duration::from_millis(500)).await;
         drop(run.stdin.take());
         let run = finished(run).await;
@@ -277,6 +277,6 @@ async fn a_process_in_another_session_is_killed_without_process_descriptors() {
         let daemon = Output::of(&mut holder).pids().await[0];
         assert_eq!(done(&mut locks.lockctl(&["release", "a", "--force"])).await.status, Some(0));
         assert_eq!(finished(holder).await.status, Some(70));
-        assert!(!lives(daemon));
+        assert!(!is_alive(daemon));
     }
 }

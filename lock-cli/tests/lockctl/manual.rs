@@ -1,4 +1,4 @@
-//! What shells and manuals get from lockctl's own definition.
+//! The shell completions, man pages and help that lockctl generates.
 
 use std::process::Stdio;
 

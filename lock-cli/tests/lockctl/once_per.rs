@@ -70,7 +70,7 @@ async fn a_daily_job_beside_an_hourly_one_warns_until_it_has_a_name() {
     let named = ["--once-per", "1d", "--job", "full"];
     for day in [0, 24 * HOUR] {
         assert_outcome(&hosts.run_at(day + 3 * HOUR, &[], "echo ran").await, 0, "ran\n");
-        let skipped = hosts.run_at(day + 3 * HOUR + 60, &named[..2], "echo ran").await;
+        let skipped = hosts.run_at(day + 3 * HOUR + 60, &["--once-per", "1d"], "echo ran").await;
         assert_eq!((skipped.status, &*skipped.stdout), (Some(0), ""));
         assert!(skipped.stderr.contains("T03:00:00Z, is not a period of 1day"), "{skipped:?}");
         for stdout in ["ran\n", ""] {

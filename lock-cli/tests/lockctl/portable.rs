@@ -1,4 +1,4 @@
-//! What only the portable code for macOS has to show. `scripts/test --full portable` runs these.
+//! Tests that apply only to the portable code for macOS. `scripts/test --full portable` runs them.
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
@@ -252,13 +252,15 @@ async fn doctor_detects_a_machine_that_breaks_an_assumption() {
 #[tokio::test]
 async fn the_commands_that_would_confirm_the_port_run() {
     let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/macos.md")).unwrap();
-    let script = manual.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0;
+    let (_, from_script) = manual.split_once("```sh\n").unwrap();
+    let (script, _) = from_script.split_once("```").unwrap();
     let locks = Locks::new().by("sh".into());
     for line in script.lines() {
         // lock-file's own tests run the whole suite.
         let line = line.replace("lockctl", "\"$0\"").replace("conformance", "conformance 1_exclusion");
         let done = done(&mut locks.lockctl(&["-c", &line, env!("CARGO_BIN_EXE_lockctl")])).await;
         // Doctor warns about a temporary directory.
-        assert!(done.status == Some(0) || done.status == Some(1) && line.ends_with("doctor"), "{line}: {done:?}");
+        let has_warning = done.status == Some(1) && line.ends_with("doctor");
+        assert!(done.status == Some(0) || has_warning, "{line}: {done:?}");
     }
 }

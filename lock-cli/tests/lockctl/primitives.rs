@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::support::{Locks, Output, done, finished, lives, pid, send, until};
+use crate::support::{Locks, Output, done, finished, is_alive, pid, send, until};
 
 #[tokio::test]
 async fn each_permit_has_its_own_slot_and_a_full_semaphore_is_contention() {
@@ -16,7 +16,7 @@ async fn each_permit_has_its_own_slot_and_a_full_semaphore_is_contention() {
         let mut holder = locks.run("gpu", &["--permits", "2"], script).spawn().unwrap();
         holders.push((Output::of(&mut holder).line().await, holder));
     }
-    holders.sort_by(|one, other| one.0.cmp(&other.0));
+    holders.sort_by(|(line, _), (other_line, _)| line.cmp(other_line));
     for (slot, (line, _)) in holders.iter().enumerate() {
         assert_eq!(*line, format!("gpu {slot} {}", locks.inspect(&format!("gpu/permit/{slot}")).await["token"]));
     }
@@ -28,7 +28,8 @@ async fn each_permit_has_its_own_slot_and_a_full_semaphore_is_contention() {
         );
     }
     let waiter = locks.run("gpu", &["--permits", "2"], "echo $LOCK_SLOT").spawn().unwrap();
-    send(Signal::KILL, pid(&holders[1].1));
+    let (_, holder_of_slot_1) = &holders[1];
+    send(Signal::KILL, pid(holder_of_slot_1));
     assert_eq!(finished(waiter).await.stdout, "1\n");
 }
 
@@ -80,7 +81,7 @@ async fn the_loss_of_any_lock_or_of_the_permit_kills_the_command() {
         let ended = finished(holder).await;
         assert_eq!(ended.status, Some(70));
         assert!(ended.stderr.starts_with(&format!("lockctl: lock {lost:?} was lost")), "{ended:?}");
-        until(|| !members.into_iter().any(lives)).await;
+        until(|| !members.into_iter().any(is_alive)).await;
         assert_eq!(locks.json(&["list", "--json"]).await, json!([]));
     }
 }
@@ -112,7 +113,8 @@ async fn follow_prints_each_change_and_ends_with_its_reader() {
     let locks = Locks::new();
     let mut text = locks.lockctl(&["inspect", "--follow", "a"]).spawn().unwrap();
     let mut json = locks.lockctl(&["inspect", "--follow", "--json", "a"]).spawn().unwrap();
-    let (mut lines, mut objects) = (Output::of(&mut text), Output::of(&mut json));
+    let mut lines = Output::of(&mut text);
+    let mut objects = Output::of(&mut json);
     let mut object = async || serde_json::from_str::<Value>(&objects.line().await).unwrap();
     let free = json!({ "state": "free", "holder": null, "error": null });
     assert_eq!((&*lines.line().await, &object().await), ("\"a\" is free", &free));

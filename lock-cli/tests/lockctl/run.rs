@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 
-use crate::support::{Locks, Output, STAY, done, finished, lives, pid, send};
+use crate::support::{Locks, Output, STAY, done, finished, is_alive, pid, send};
 
 #[tokio::test]
 async fn the_first_command_of_the_readme_runs() {
@@ -33,7 +33,8 @@ async fn the_command_is_told_of_the_lock_and_its_service() {
 
 #[tokio::test]
 async fn a_lock_within_a_lock_is_of_the_same_service() {
-    let (locks, elsewhere) = (Locks::new(), Locks::new());
+    let locks = Locks::new();
+    let elsewhere = Locks::new();
     let inner = format!(
         "{lockctl} run inner -- sh -c 'echo $LOCK_NAME; {lockctl} list --json'; echo $LOCK_NAME",
         lockctl = env!("CARGO_BIN_EXE_lockctl")
@@ -48,7 +49,8 @@ async fn a_lock_within_a_lock_is_of_the_same_service() {
     for mut outer in [by_option(), locks.run("outer", &[], &inner)] {
         let done = done(&mut outer).await;
         assert_eq!((done.status, done.stderr.as_str()), (Some(0), ""), "{done:?}");
-        let (list, names) = (done.stdout.replace(['\n', ' '], ""), done.stdout.lines());
+        let list = done.stdout.replace(['\n', ' '], "");
+        let names = done.stdout.lines();
         assert!(list.contains(r#""name":"inner""#) && list.contains(r#""name":"outer""#), "{list}");
         assert_eq!((names.clone().next(), names.last()), (Some("inner"), Some("outer")));
     }
@@ -80,7 +82,7 @@ async fn the_inner_command_ends_with_the_outer_lock() {
     let inner = Output::of(&mut outer).pids().await;
     assert_eq!(done(&mut locks.lockctl(&["release", "outer", "--force"])).await.status, Some(0));
     assert_eq!(finished(outer).await.status, Some(70));
-    assert!(!inner.into_iter().any(lives));
+    assert!(!inner.into_iter().any(is_alive));
 }
 
 /// More than a pipe holds.
@@ -166,5 +168,5 @@ async fn nothing_of_the_command_is_left_when_the_next_one_runs() {
         done(&mut locks.run("a", &["--linger", "0"], "(trap '' TERM; sleep 1000) & sleep 1000 & echo $$ $!")).await;
     assert_eq!(first.status, Some(0), "{first:?}");
     let left: Vec<_> = first.stdout.split_whitespace().map(|pid| pid.parse().unwrap()).collect();
-    assert!(left.into_iter().all(|pid| !lives(rustix::process::Pid::from_raw(pid).unwrap())));
+    assert!(left.into_iter().all(|pid| !is_alive(rustix::process::Pid::from_raw(pid).unwrap())));
 }

@@ -12,14 +12,14 @@ use lock_core::Clock;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 
-use crate::support::{Locks, PATIENCE, pass_on_no_ignored_signals, within};
+use crate::support::{Locks, TEST_TIMEOUT, reset_ignored_signals, within};
 
 /// What a user can observe once a run has settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Outcome<'a> {
     status: i32,
     stdout: &'a str,
-    /// The start of standard error. If this is empty, all of it is.
+    /// The start of standard error. An empty string means that nothing is printed there.
     stderr: &'a str,
     /// The programs that still run.
     survivors: &'a str,
@@ -31,12 +31,16 @@ const fn exits(status: i32, stdout: &str) -> Outcome<'_> {
 }
 
 impl<'a> Outcome<'a> {
-    const fn saying(self, stderr: &'a str) -> Self {
+    const fn with_stderr(self, stderr: &'a str) -> Self {
         Self { stderr, ..self }
     }
 
-    const fn leaving_sleep(self, is_held: bool) -> Self {
-        Self { survivors: "sleep", is_held, ..self }
+    const fn leaving_sleep(self) -> Self {
+        Self { survivors: "sleep", is_held: false, ..self }
+    }
+
+    const fn leaving_sleep_with_lock(self) -> Self {
+        Self { survivors: "sleep", is_held: true, ..self }
     }
 }
 
@@ -58,7 +62,7 @@ const fn same(name: &'static str, job: &'static str, caller: &'static str, both:
 const RUN: &str = "$LOCK ./job";
 
 const SAME: &[Script] = &[
-    same("output and status", "#!/bin/sh\necho out; echo err >&2; exit 3", RUN, exits(3, "out\n").saying("err\n")),
+    same("output and status", "#!/bin/sh\necho out; echo err >&2; exit 3", RUN, exits(3, "out\n").with_stderr("err\n")),
     same("no #! line", "echo \"$0 $1\"", "$LOCK ./job 'a b'", exits(0, "./job a b\n")),
     same("a log through tee", "#!/bin/bash\nexec > >(tee -a log) 2>&1; seq 3", RUN, exits(0, "1\n2\n3\n")),
     same(
@@ -97,7 +101,7 @@ const SAME: &[Script] = &[
         "a daemon that closes its descriptors",
         "#!/bin/bash\nfor fd in {3..20}; do exec {fd}>&-; done; setsid sleep 60 &",
         RUN,
-        exits(0, "").leaving_sleep(false),
+        exits(0, "").leaving_sleep(),
     ),
 ];
 
@@ -120,48 +124,48 @@ const DIFFERENT: &[Script] = &[
         caller: once_ready!("$TRY echo ran"),
         flock: Outcome { survivors: "flock sleep", is_held: true, ..exits(1, "") },
         lockctl: Outcome { survivors: RUNNING, is_held: true, ..exits(75, "") }
-            .saying("lockctl: lock \"lock\" is held by"),
+            .with_stderr("lockctl: lock \"lock\" is held by"),
     },
     Script {
         name: "The command is not found",
         job: "",
         caller: "$LOCK ./missing",
-        flock: exits(69, "").saying("flock: failed to execute"),
-        lockctl: exits(127, "").saying("lockctl: cannot run"),
+        flock: exits(69, "").with_stderr("flock: failed to execute"),
+        lockctl: exits(127, "").with_stderr("lockctl: cannot run"),
     },
     Script {
         name: "The command is not executable",
         job: "",
         caller: "chmod -x job; $LOCK ./job",
-        flock: exits(69, "").saying("flock: failed to execute"),
-        lockctl: exits(126, "").saying("lockctl: cannot run"),
+        flock: exits(69, "").with_stderr("flock: failed to execute"),
+        lockctl: exits(126, "").with_stderr("lockctl: cannot run"),
     },
     Script {
         name: "A background process still runs",
         job: "#!/bin/sh\nnohup sleep 60 &",
         caller: RUN,
-        flock: exits(0, "").leaving_sleep(true),
-        lockctl: exits(0, "").saying("lockctl: terminated processes that the command left behind: sleep"),
+        flock: exits(0, "").leaving_sleep_with_lock(),
+        lockctl: exits(0, "").with_stderr("lockctl: terminated processes that the command left behind: sleep"),
     },
     Script {
         name: "A daemon detaches",
         job: "#!/bin/sh\nsetsid sleep 60 &",
         caller: RUN,
-        flock: exits(0, "").leaving_sleep(true),
-        lockctl: exits(0, "").leaving_sleep(false),
+        flock: exits(0, "").leaving_sleep_with_lock(),
+        lockctl: exits(0, "").leaving_sleep(),
     },
     Script {
         name: "The locking process gets SIGTERM",
         job: SERVICE,
         caller: once_ready!("kill $!; wait $! 2>/dev/null"),
-        flock: exits(143, "").leaving_sleep(true),
+        flock: exits(143, "").leaving_sleep_with_lock(),
         lockctl: exits(143, ""),
     },
     Script {
         name: "The locking process gets SIGKILL",
         job: SERVICE,
         caller: once_ready!("kill -9 $!; wait $! 2>/dev/null"),
-        flock: exits(137, "").leaving_sleep(true),
+        flock: exits(137, "").leaving_sleep_with_lock(),
         lockctl: exits(137, ""),
     },
     Script {
@@ -197,7 +201,7 @@ const DIFFERENT: &[Script] = &[
         job: "",
         caller: "ulimit -n 19; $LOCK echo ran",
         flock: exits(0, "ran\n"),
-        lockctl: exits(71, "").saying("lockctl: cannot open"),
+        lockctl: exits(71, "").with_stderr("lockctl: cannot open"),
     },
 ];
 
@@ -209,10 +213,10 @@ struct Run {
 
 impl Run {
     fn shell(&self, line: &str) -> Command {
-        pass_on_no_ignored_signals();
+        reset_ignored_signals();
         let mut shell = Command::new("sh");
         shell.args(["-c", line]).current_dir(self.locks.path("")).stdin(Stdio::null()).process_group(0);
-        // As little as cron sets.
+        // The environment is as minimal as under cron.
         shell.env_clear().envs([("PATH", "/usr/bin:/bin"), ("LOCK_URL", self.locks.url())]);
         shell.envs([("LOCK", format!("{} lock", self.program)), ("TRY", format!("{} -n lock", self.program))]);
         shell
@@ -222,7 +226,9 @@ impl Run {
         let directory = self.locks.path("").canonicalize().unwrap();
         let process = |entry: fs::DirEntry| {
             let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
-            fs::read_link(entry.path().join("cwd")).ok().filter(|cwd| *cwd == directory)?;
+            if fs::read_link(entry.path().join("cwd")).ok()? != directory {
+                return None;
+            }
             Some((pid, fs::read_to_string(entry.path().join("comm")).ok()?.trim_end().to_owned()))
         };
         fs::read_dir("/proc").unwrap().filter_map(|entry| process(entry.ok()?)).collect()
@@ -231,7 +237,7 @@ impl Run {
     /// Returns the names of the processes, once they are `expected` or the time is up.
     async fn survivors(&self, expected: &str) -> String {
         let clock = Clock::system();
-        let deadline = clock.now() + PATIENCE;
+        let deadline = clock.now() + TEST_TIMEOUT;
         loop {
             let names = BTreeSet::from_iter(self.processes().into_iter().map(|(_, name)| name));
             let names = Vec::from_iter(names).join(" ");
@@ -248,7 +254,7 @@ impl Run {
         // The shell writes the job: a file that this process has open cannot be executed by a concurrent child.
         let mut caller = run.shell(&format!("printf '%s\\n' \"$JOB\" >job; chmod +x job; {}", script.caller));
         caller.env("JOB", script.job).stdout(File::create(&stdout).unwrap()).stderr(File::create(&stderr).unwrap());
-        let status = within(PATIENCE, caller.status()).await.unwrap();
+        let status = within(TEST_TIMEOUT, caller.status()).await.unwrap();
         let survivors = run.survivors(expected.survivors).await;
         let [stdout, stderr] = [stdout, stderr].map(|path| fs::read_to_string(path).unwrap());
         let is_expected = !expected.stderr.is_empty() && stderr.starts_with(expected.stderr);
@@ -289,9 +295,10 @@ async fn ordinary_scripts_behave_as_under_flock() {
 async fn every_difference_from_flock_is_in_the_manual() {
     check_all(DIFFERENT).await;
     let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/lockctl.md")).unwrap();
-    let section = manual.split_once("### Differences from flock").unwrap().1.split_once("\n#").unwrap().0;
+    let (_, from_section) = manual.split_once("### Differences from flock").unwrap();
+    let (section, _) = from_section.split_once("\n#").unwrap();
     let rows = section.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next()).skip(2);
-    // The module `flock` shows that one.
+    // The module `flock` tests "A writer waits".
     let tested = DIFFERENT.iter().map(|script| script.name).chain(["A writer waits"]);
     assert_eq!(BTreeSet::from_iter(rows), BTreeSet::from_iter(tested));
 }

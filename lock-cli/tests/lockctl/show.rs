@@ -6,7 +6,7 @@ use std::time::Duration;
 use lock_core::Scope;
 use serde_json::{Value, json};
 
-use crate::support::{Locks, done, finished, lives, pid};
+use crate::support::{Locks, done, finished, is_alive, pid};
 
 #[tokio::test]
 async fn a_holder_is_shown_with_all_that_is_known() {
@@ -35,12 +35,12 @@ async fn a_look_makes_nothing() {
     let locks = Locks::new();
     assert_eq!(locks.inspect("a").await, Value::Null);
     assert_eq!(locks.json(&["list", "--json"]).await, json!([]));
-    let answer = locks.json(&["release", "a", "--force", "--json"]).await;
-    assert_eq!(answer, json!({ "name": "a", "released": false, "removed": [], "holders": [] }));
-    for looking in [&["inspect", "a"][..], &["list"]] {
-        let told = done(&mut locks.lockctl(looking)).await;
-        assert_eq!(told.status, Some(0));
-        assert!(told.stderr.contains("locks does not exist"), "{told:?}");
+    let result = locks.json(&["release", "a", "--force", "--json"]).await;
+    assert_eq!(result, json!({ "name": "a", "released": false, "removed": [], "holders": [] }));
+    for args in [&["inspect", "a"][..], &["list"]] {
+        let output = done(&mut locks.lockctl(args)).await;
+        assert_eq!(output.status, Some(0));
+        assert!(output.stderr.contains("locks does not exist"), "{output:?}");
     }
     assert!(!locks.path("locks").exists());
 }
@@ -93,17 +93,17 @@ async fn a_forced_release_ends_the_holders_command() {
     let (holder, members) = locks.holder("a", &["--ttl", "3s"]).await;
     let token = locks.inspect("a").await["token"].as_u64().unwrap();
     let wrong = (token + 1).to_string();
-    let answer = locks.json(&["release", "a", "--force", "--if-token", &wrong, "--json"]).await;
-    assert_eq!((&answer["released"], &answer["removed"]), (&json!(false), &json!([])));
-    assert_eq!(answer["holders"][0]["token"], token);
-    assert!(members.into_iter().all(lives));
+    let result = locks.json(&["release", "a", "--force", "--if-token", &wrong, "--json"]).await;
+    assert_eq!((&result["released"], &result["removed"]), (&json!(false), &json!([])));
+    assert_eq!(result["holders"][0]["token"], token);
+    assert!(members.into_iter().all(is_alive));
 
-    let answer = locks.json(&["release", "a", "--force", "--if-token", &token.to_string(), "--json"]).await;
-    assert_eq!((&answer["released"], &answer["holders"]), (&json!(true), &json!([])));
-    assert_eq!(answer["removed"][0]["token"], token);
+    let result = locks.json(&["release", "a", "--force", "--if-token", &token.to_string(), "--json"]).await;
+    assert_eq!((&result["released"], &result["holders"]), (&json!(true), &json!([])));
+    assert_eq!(result["removed"][0]["token"], token);
     let holder = finished(holder).await;
     assert_eq!(holder.status, Some(70), "{holder:?}");
-    assert!(!members.into_iter().any(lives));
+    assert!(!members.into_iter().any(is_alive));
 
     let text = done(&mut locks.lockctl(&["release", "a", "--force"])).await;
     assert_eq!((text.status, text.stdout.as_str()), (Some(0), "\"a\" was not held\n"));

@@ -9,9 +9,9 @@ async fn of_run(locks: &Locks, args: &[&str]) -> Done {
     done(locks.lockctl(&["run", "a"]).args(args)).await
 }
 
-/// One line of lockctl's own, with what it is about.
+/// Asserts the exit status, and that lockctl has printed exactly one line, which contains `about`.
 #[track_caller]
-fn assert_told(done: &Done, status: i32, about: &str) {
+fn assert_reported(done: &Done, status: i32, about: &str) {
     assert_eq!(done.status, Some(status), "{done:?}");
     assert!(done.stderr.starts_with("lockctl: ") && done.stderr.ends_with('\n'), "{done:?}");
     assert!(done.stderr.contains(about), "{done:?}");
@@ -34,9 +34,9 @@ async fn the_status_is_the_commands_own() {
 #[tokio::test]
 async fn a_command_that_can_not_run_has_the_status_that_a_shell_gives() {
     let locks = Locks::new();
-    assert_told(&of_run(&locks, &["no-such-command-anywhere"]).await, 127, "\"no-such-command-anywhere\"");
-    assert_told(&of_run(&locks, &["/etc/passwd"]).await, 126, "\"/etc/passwd\"");
-    // And the lock was given back.
+    assert_reported(&of_run(&locks, &["no-such-command-anywhere"]).await, 127, "\"no-such-command-anywhere\"");
+    assert_reported(&of_run(&locks, &["/etc/passwd"]).await, 126, "\"/etc/passwd\"");
+    // The lock was released.
     assert_eq!(of_run(&locks, &["-n", "true"]).await.status, Some(0));
 }
 
@@ -65,14 +65,14 @@ async fn it_is_called_lockctl_whatever_its_file_is() {
 async fn a_bad_name_is_64() {
     let locks = Locks::new();
     for name in ["", "a\nb"] {
-        assert_told(&done(&mut locks.lockctl(&["run", name, "true"])).await, 64, "name");
-        assert_told(&done(&mut locks.lockctl(&["inspect", name])).await, 64, "name");
+        assert_reported(&done(&mut locks.lockctl(&["run", name, "true"])).await, 64, "name");
+        assert_reported(&done(&mut locks.lockctl(&["inspect", name])).await, 64, "name");
     }
 }
 
 #[tokio::test]
 async fn a_release_without_force_is_64_and_says_why() {
-    assert_told(&done(&mut Locks::new().lockctl(&["release", "a"])).await, 64, "--force");
+    assert_reported(&done(&mut Locks::new().lockctl(&["release", "a"])).await, 64, "--force");
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn bad_configuration_is_78() {
         (&["--label", &"x".repeat(100_000)], "256 bytes"),
     ] {
         let done = of_run(&locks, &[options, &["true"]].concat()).await;
-        assert_told(&done, 78, about);
+        assert_reported(&done, 78, about);
         assert!(done.stderr.len() < 500, "{done:?}");
     }
 }
@@ -107,5 +107,5 @@ async fn a_directory_that_others_may_write_is_refused_with_77() {
     fs::create_dir(&open).unwrap();
     fs::set_permissions(&open, Permissions::from_mode(0o777)).unwrap();
     let url = format!("file:{}", open.display());
-    assert_told(&of_run(&locks, &["--url", &url, "true"]).await, 77, "open");
+    assert_reported(&of_run(&locks, &["--url", &url, "true"]).await, 77, "open");
 }

@@ -5,12 +5,13 @@ use std::fs;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::support::{Locks, assert_refused, lives};
+use crate::support::{Locks, assert_refused, is_alive};
 
 #[tokio::test]
 async fn systemd_tmpfiles_does_not_delete_a_held_lock() {
     for mode in ["-x", "-s"] {
-        let (locks, rules) = (Locks::new(), TempDir::new().unwrap());
+        let locks = Locks::new();
+        let rules = TempDir::new().unwrap();
         let (_holder, members) = locks.holder("a", &[mode]).await;
         fs::write(locks.path("other"), "").unwrap();
         // An age of 0 applies to every file.
@@ -19,7 +20,7 @@ async fn systemd_tmpfiles_does_not_delete_a_held_lock() {
         let cleaned = Command::new("systemd-tmpfiles").arg("--clean").arg(rule).output().await.unwrap();
         assert!(cleaned.status.success() && !locks.path("other").exists(), "{cleaned:?}");
         assert_refused(&locks, &["-n"]).await;
-        assert!(members.into_iter().all(lives));
+        assert!(members.into_iter().all(is_alive));
     }
 }
 

@@ -3,7 +3,7 @@ use regex::Regex;
 use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use crate::support::{Locks, PATIENCE, done, finished, pid, send, within};
+use crate::support::{Locks, TEST_TIMEOUT, done, finished, pid, send, within};
 
 /// Asserts that the lines of `stderr` match the patterns in order. Warnings and a wait depend on the machine.
 fn assert_steps(stderr: &str, patterns: &[&str]) {
@@ -52,7 +52,7 @@ async fn a_wait_and_a_skip_are_explained() {
     let mut lines = BufReader::new(waiter.stderr.take().unwrap()).lines();
     let mut line = String::new();
     while !line.starts_with("lockctl: waiting") {
-        line = within(PATIENCE, lines.next_line()).await.unwrap().unwrap();
+        line = within(TEST_TIMEOUT, lines.next_line()).await.unwrap().unwrap();
     }
     assert!(line.contains(r#"lock "a", held by pid "#) && line.contains("nightly"), "{line}");
     send(Signal::TERM, pid(&holder));

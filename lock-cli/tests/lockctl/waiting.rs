@@ -1,4 +1,4 @@
-//! Waiting for a lock that somebody else has.
+//! Waiting for a lock that another client holds.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::{Locks, below, catches, done, finished, lives, pid, send, until};
+use crate::support::{Locks, catches, descendants, done, finished, is_alive, pid, send, until};
 
 #[tokio::test]
 async fn whoever_does_not_want_to_wait_is_told_at_once() {
@@ -18,7 +18,7 @@ async fn whoever_does_not_want_to_wait_is_told_at_once() {
         assert_eq!((done.status, done.stdout.as_str()), (Some(75), ""), "{done:?}");
         assert!(done.stderr.starts_with("lockctl: lock \"a\" is held by pid "), "{done:?}");
     }
-    assert!(members.into_iter().all(lives));
+    assert!(members.into_iter().all(is_alive));
     assert_eq!(done(&mut locks.run("b", &["-n"], "exit 5")).await.status, Some(5));
 }
 
@@ -30,7 +30,7 @@ async fn the_lock_goes_to_the_next_when_the_command_is_interrupted() {
     until(|| catches(pid(&waiter), Signal::INT)).await;
     send(Signal::INT, pid(&holder));
     assert_eq!(finished(holder).await.status, Some(130));
-    assert!(!members.into_iter().any(lives));
+    assert!(!members.into_iter().any(is_alive));
     assert_eq!(finished(waiter).await.stdout, "mine\n");
 }
 
@@ -40,14 +40,14 @@ async fn a_signal_ends_the_waiting_and_leaves_nothing_behind() {
     let (holder, _) = locks.holder("a", &["--ttl", "1h"]).await;
     for (signal, status) in [(Signal::TERM, 143), (Signal::INT, 130), (Signal::HUP, 129)] {
         let waiter = locks.run("a", &["--ttl", "1h"], "echo ran").spawn().unwrap();
-        until(|| !below(pid(&waiter)).is_empty()).await;
-        let watchdog = below(pid(&waiter));
-        // It should have asked by now. If not, the signal works just as well.
+        until(|| !descendants(pid(&waiter)).is_empty()).await;
+        let watchdog = descendants(pid(&waiter));
+        // The waiter should have sent its request by now. If not, the signal works just as well.
         tokio::time::sleep(Duration::from_millis(300)).await;
         send(signal, pid(&waiter));
         let waiter = finished(waiter).await;
         assert_eq!((waiter.status, waiter.stdout.as_str()), (Some(status), ""), "{waiter:?}");
-        assert!(!watchdog.into_iter().any(lives));
+        assert!(!watchdog.into_iter().any(is_alive));
     }
     send(Signal::TERM, pid(&holder));
     finished(holder).await;
@@ -76,7 +76,7 @@ async fn whoever_never_had_the_lock_is_not_told_that_it_has_it() {
     let (_holder, _) = locks.holder("a", &["--ttl", "1h"]).await;
     let waiter = locks.run("a", &["--ttl", "1h", "-w", "5s"], "true").spawn().unwrap();
     until(|| catches(pid(&waiter), Signal::INT)).await;
-    // It should have asked by now. If not, it is refused at once.
+    // The waiter should have sent its request by now. If not, it is refused immediately.
     tokio::time::sleep(Duration::from_millis(300)).await;
     fs::set_permissions(locks.path("locks"), Permissions::from_mode(0o777)).unwrap();
     let waiter = finished(waiter).await;

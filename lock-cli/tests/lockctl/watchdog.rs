@@ -15,7 +15,9 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::Child;
 
 use crate::support::processes::Stopped;
-use crate::support::{Output, PATIENCE, STAY, below, leads_a_session, lives, lockctl, pid, send, until, within};
+use crate::support::{
+    Output, STAY, TEST_TIMEOUT, descendants, is_alive, leads_a_session, lockctl, pid, send, until, within,
+};
 
 /// A command that ignores SIGTERM and has a child that does so too.
 const STUBBORN: &str = "trap '' TERM; sleep 1000 & echo $$ $!; wait";
@@ -52,37 +54,37 @@ impl Watchdog {
             reports: BufReader::new(reports).lines(),
         };
         let words = command.iter().map(|word| word.bytes().map(|byte| format!("%{byte:02x}")).collect::<String>());
-        watchdog.tell(&format!("run 0 1024 -- {}", words.collect::<Vec<_>>().join(" ")));
+        watchdog.send_order(&format!("run 0 1024 -- {}", words.collect::<Vec<_>>().join(" ")));
         watchdog
     }
 
     /// A watchdog of a shell script, with a lease that ends `left` from now.
     fn of_script(script: &str, left: Duration, ttl: Duration) -> Self {
         let mut watchdog = Self::of(&["sh", "-c", script]);
-        watchdog.until(now() + left, ttl);
+        watchdog.set_deadline(now() + left, ttl);
         watchdog
     }
 
-    fn tell(&mut self, order: &str) {
+    fn send_order(&mut self, order: &str) {
         writeln!(self.orders.as_mut().unwrap(), "{order}").unwrap();
     }
 
-    fn until(&mut self, deadline: BootTime, ttl: Duration) {
-        self.tell(&deadline_message(deadline, ttl));
+    fn set_deadline(&mut self, deadline: BootTime, ttl: Duration) {
+        self.send_order(&deadline_message(deadline, ttl));
     }
 
     fn extend(&self, deadline: BootTime, ttl: Duration) {
         self.deadlines.send(format!("{}\n", deadline_message(deadline, ttl)).as_bytes()).unwrap();
     }
 
-    fn lockctl_ends(&mut self) {
+    fn close_orders(&mut self) {
         if let Some(orders) = self.orders.take() {
             let _ = orders.shutdown(Shutdown::Write);
         }
     }
 
     async fn report(&mut self) -> String {
-        within(PATIENCE, self.reports.next_line()).await.unwrap().expect("one more report")
+        within(TEST_TIMEOUT, self.reports.next_line()).await.unwrap().expect("one more report")
     }
 
     async fn started(&mut self) -> Pid {
@@ -92,14 +94,14 @@ impl Watchdog {
     }
 
     async fn ends(mut self) {
-        assert!(within(PATIENCE, self.process.wait()).await.unwrap().success());
+        assert!(within(TEST_TIMEOUT, self.process.wait()).await.unwrap().success());
     }
 }
 
 /// The end of the orders ends the command, and then the watchdog. If the watchdog were killed, the command would go on.
 impl Drop for Watchdog {
     fn drop(&mut self) {
-        self.lockctl_ends();
+        self.close_orders();
         for _ in 0..500 {
             if !matches!(self.process.try_wait(), Ok(None)) {
                 return;
@@ -141,7 +143,7 @@ async fn a_command_that_a_signal_ended_is_reported_by_its_number() {
 async fn what_can_not_be_started_is_reported_with_the_reason() {
     for (program, report) in [("/nowhere/to/be/found", "not-started 2"), ("/etc/passwd", "not-started 13")] {
         let mut watchdog = Watchdog::of(&[program]);
-        watchdog.until(now() + HOUR, HOUR);
+        watchdog.set_deadline(now() + HOUR, HOUR);
         assert_eq!(watchdog.report().await, report);
         watchdog.ends().await;
     }
@@ -158,12 +160,12 @@ async fn nothing_is_started_when_the_deadline_is_near() {
 async fn the_whole_group_is_gone_when_the_deadline_comes() {
     let deadline = now() + Duration::from_secs(3);
     let mut watchdog = Watchdog::of(&["sh", "-c", STUBBORN]);
-    watchdog.until(deadline, Duration::from_secs(10));
+    watchdog.set_deadline(deadline, Duration::from_secs(10));
     watchdog.started().await;
     let members = watchdog.output.pids().await;
     assert_eq!(watchdog.report().await, "cut-short");
     assert_eq!(watchdog.report().await, "killed 9");
-    assert!(!members.into_iter().any(lives));
+    assert!(!members.into_iter().any(is_alive));
     assert!(now() < deadline);
     watchdog.ends().await;
 }
@@ -182,18 +184,18 @@ async fn everybody_is_asked_once_in_whatever_group() {
     let [outer, inner] = ["outer", "inner"].map(|name| format!("trap 'echo {name}' TERM; {STAY}"));
     let mut watchdog =
         Watchdog::of(&["bash", "-c", r#"set -m; sh -c "$1" & set +m; eval "$2""#, "bash", &inner, &outer]);
-    watchdog.until(now() + HOUR, HOUR);
+    watchdog.set_deadline(now() + HOUR, HOUR);
     watchdog.started().await;
     for _ in 0..2 {
         assert_eq!(watchdog.output.line().await, "ready");
     }
-    // The moment to ask, and four seconds before the moment to kill.
+    // With this deadline, SIGTERM is due now, and SIGKILL in four seconds.
     watchdog.extend(now() + Duration::from_secs(5), HOUR);
-    let mut asked = [watchdog.output.line().await, watchdog.output.line().await];
-    asked.sort();
-    assert_eq!(asked, ["inner", "outer"]);
+    let mut signalled = [watchdog.output.line().await, watchdog.output.line().await];
+    signalled.sort();
+    assert_eq!(signalled, ["inner", "outer"]);
     tokio::time::sleep(Duration::from_millis(300)).await;
-    watchdog.tell("lost");
+    watchdog.send_order("lost");
     assert_eq!(watchdog.output.rest().await, [""; 0]);
 }
 
@@ -212,8 +214,8 @@ async fn the_whole_group_is_gone_within_a_second_when_lockctl_is() {
     let mut watchdog = Watchdog::of_script(STUBBORN, HOUR, HOUR);
     watchdog.started().await;
     let members = watchdog.output.pids().await;
-    watchdog.lockctl_ends();
-    assert!(until(|| !members.iter().copied().any(lives)).await < Duration::from_secs(1));
+    watchdog.close_orders();
+    assert!(until(|| !members.iter().copied().any(is_alive)).await < Duration::from_secs(1));
     watchdog.ends().await;
 }
 
@@ -222,9 +224,9 @@ async fn a_lost_lock_is_the_end_at_once() {
     let mut watchdog = Watchdog::of_script(STUBBORN, HOUR, HOUR);
     watchdog.started().await;
     let members = watchdog.output.pids().await;
-    watchdog.tell("lost");
+    watchdog.send_order("lost");
     assert_eq!([watchdog.report().await, watchdog.report().await], ["cut-short", "killed 9"]);
-    assert!(!members.into_iter().any(lives));
+    assert!(!members.into_iter().any(is_alive));
 }
 
 #[tokio::test]
@@ -239,22 +241,22 @@ async fn what_the_command_leaves_in_its_group_is_ended_before_its_end_is_reporte
     let ends = watchdog.report().await;
     assert!(ends.starts_with("ends-rest sleep (process "), "{ends}");
     assert_eq!(watchdog.report().await, "exited 0");
-    assert!(!members.into_iter().any(lives));
+    assert!(!members.into_iter().any(is_alive));
     assert!(test_kill_process_group(group).is_err(), "nobody is left to be waited for either");
     watchdog.ends().await;
 }
 
-/// It starts a daemon, and processes in groups of their own. Then it waits, or ends when it is told to.
+/// A script that starts a daemon, and processes in separate groups. Then it waits, and exits on SIGUSR1.
 const WITH_DAEMON: &str =
     "setsid sleep 60 & set -m; sleep 1000 & timeout 1000 sleep 1000 & trap 'exit 3' USR1; echo ready; wait";
 
-/// The daemon below such a command, and the others.
+/// Returns the daemon that `WITH_DAEMON` has started, and its other descendants.
 async fn with_daemon(watchdog: &mut Watchdog) -> (Pid, Vec<Pid>) {
     let group = watchdog.started().await;
     assert_eq!(watchdog.output.line().await, "ready");
     let has_left = |pid: &Pid| leads_a_session(*pid);
-    until(|| below(group).len() == 4 && below(group).iter().any(has_left)).await;
-    let (daemon, rest): (Vec<_>, Vec<_>) = below(group).into_iter().partition(has_left);
+    until(|| descendants(group).len() == 4 && descendants(group).iter().any(has_left)).await;
+    let (daemon, rest): (Vec<_>, Vec<_>) = descendants(group).into_iter().partition(has_left);
     (daemon[0], rest)
 }
 
@@ -262,13 +264,13 @@ async fn with_daemon(watchdog: &mut Watchdog) -> (Pid, Vec<Pid>) {
 async fn a_command_that_ends_by_itself_leaves_only_what_has_left_the_session() {
     let mut watchdog = Watchdog::of_script(WITH_DAEMON, HOUR, HOUR);
     let (daemon, rest) = with_daemon(&mut watchdog).await;
-    watchdog.tell(&format!("signal {}", Signal::USR1.as_raw()));
+    watchdog.send_order(&format!("signal {}", Signal::USR1.as_raw()));
     assert_eq!(watchdog.report().await, "lingering");
     let ends = watchdog.report().await;
     assert!(ends.starts_with("ends-rest ") && ends.contains("timeout (process "), "{ends}");
     assert_eq!(watchdog.report().await, "exited 3");
-    assert!(!rest.into_iter().any(lives));
-    assert!(lives(daemon));
+    assert!(!rest.into_iter().any(is_alive));
+    assert!(is_alive(daemon));
     send(Signal::KILL, daemon);
     watchdog.ends().await;
 }
@@ -279,11 +281,11 @@ async fn when_the_lock_is_lost_nobody_is_spared_whatever_its_session() {
         let mut watchdog = Watchdog::of_script(WITH_DAEMON, HOUR, HOUR);
         let (daemon, rest) = with_daemon(&mut watchdog).await;
         match loss {
-            "lost" => watchdog.tell("lost"),
+            "lost" => watchdog.send_order("lost"),
             "no extension" => watchdog.extend(now() + Duration::from_secs(1), HOUR),
-            _ => watchdog.lockctl_ends(),
+            _ => watchdog.close_orders(),
         }
-        until(|| !rest.iter().chain([&daemon]).copied().any(lives)).await;
+        until(|| !rest.iter().chain([&daemon]).copied().any(is_alive)).await;
         watchdog.ends().await;
     }
 }
@@ -295,12 +297,12 @@ async fn a_loss_that_arrives_with_the_exit_of_the_command_spares_no_daemon() {
     let group = watchdog.started().await;
     let daemon = watchdog.output.pids().await[0];
     let stopped = Stopped::new(pid(&watchdog.process));
-    watchdog.tell("lost");
+    watchdog.send_order("lost");
     kill_process_group(group, Signal::KILL).unwrap();
-    until(|| !lives(group)).await;
+    until(|| !is_alive(group)).await;
     drop(stopped);
     watchdog.ends().await;
-    assert!(!lives(daemon));
+    assert!(!is_alive(daemon));
 }
 
 #[tokio::test]
@@ -311,7 +313,7 @@ async fn signals_are_for_the_command_and_not_for_the_watchdog() {
     for signal in [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2, Signal::TSTP] {
         send(signal, pid(&watchdog.process));
     }
-    watchdog.tell(&format!("signal {}", Signal::USR1.as_raw()));
+    watchdog.send_order(&format!("signal {}", Signal::USR1.as_raw()));
     assert_eq!(watchdog.output.line().await, "usr1");
     // The command's child may have been too young to ignore the signal.
     let mut report = watchdog.report().await;
@@ -329,7 +331,7 @@ async fn that_a_command_was_suspended_is_reported_and_it_can_be_continued() {
     for _ in 0..3 {
         kill_process_group(group, Signal::TSTP).unwrap();
         assert_eq!(watchdog.report().await, format!("stopped {}", Signal::TSTP.as_raw()));
-        watchdog.tell(&format!("signal {}", Signal::CONT.as_raw()));
+        watchdog.send_order(&format!("signal {}", Signal::CONT.as_raw()));
         assert_eq!(watchdog.output.line().await, "continued");
     }
 }

@@ -11,7 +11,8 @@ use crate::support::{Done, Locks, Output, done, finished, lockctl, pid, send};
 
 /// The old service, the new one, and the configuration with both.
 pub(super) async fn start() -> (Locks, Server, Value) {
-    let (old, new) = (Locks::new(), Server::start(redis).await.unwrap());
+    let old = Locks::new();
+    let new = Server::start(redis).await.unwrap();
     let both = json!({ "url": old.url(), "migrate_to": format!("redis://{}", new.address()), "ttl": "20s" });
     (old, new, both)
 }
@@ -145,7 +146,8 @@ pub(crate) async fn a_wrong_configuration_is_explained() {
 }
 
 pub(crate) async fn a_lock_is_kept_in_two_directories() {
-    let [old, new] = [Locks::new(), Locks::new()];
+    let old = Locks::new();
+    let new = Locks::new();
     let both = json!({ "url": old.url(), "migrate_to": new.url() });
     for mode in ["-x", "-s"] {
         // The grants have to be extended, and each is released separately.
@@ -155,7 +157,8 @@ pub(crate) async fn a_lock_is_kept_in_two_directories() {
 
 pub(crate) async fn tokens_and_jobs_move_in_both_directions(kind: Kind) {
     let service = Deployment::start(kind).await;
-    let [first, last] = [Locks::new(), Locks::new()];
+    let first = Locks::new();
+    let last = Locks::new();
     let job = ["run", "--once-per", "366d", "job", "echo", "ran"];
     let mut config = json!({ "url": first.url() });
     assert_eq!(output(&config, &job).await, "ran\n");

@@ -49,7 +49,10 @@ impl Counter {
             Some(value) => {
                 self.value = value;
                 self.writes += 1;
-                self.longest_stall = self.longest_stall.max(now - self.last_write.replace(now).unwrap_or(now));
+                if let Some(last_write) = self.last_write {
+                    self.longest_stall = self.longest_stall.max(now - last_write);
+                }
+                self.last_write = Some(now);
             }
         }
         Some(self.value)

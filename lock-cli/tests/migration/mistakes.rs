@@ -1,4 +1,4 @@
-//! The mistakes of an operator, and what lockctl says about them.
+//! The mistakes of an operator, and how lockctl reports them.
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use tokio::time::sleep;
 use super::commands::{command, json, output, run, start, token};
 use crate::support::job::Job;
 use crate::support::service::lists_waiters;
-use crate::support::{Locks, Output, PATIENCE, done, finished, pid, send, within};
+use crate::support::{Locks, Output, TEST_TIMEOUT, done, finished, pid, send, within};
 
 fn migrating(old: &str, new: &str) -> Value {
     json!({ "url": old, "migrate_to": new })
 }
 
 /// Asserts that a command has this status, and prints `text` on one of its outputs.
-async fn assert_says(config: &Value, args: &[&str], status: i32, text: &str) {
+async fn assert_prints(config: &Value, args: &[&str], status: i32, text: &str) {
     let done = run(config, args).await;
     assert!(done.status == Some(status) && (done.stdout.clone() + &done.stderr).contains(text), "{args:?}: {done:?}");
 }
@@ -39,14 +39,15 @@ pub(crate) async fn a_forgotten_standby_is_reported(kind: Kind) {
     Output::of(&mut leader).line().await;
     let _migrating = command(&both, &["run", "a", "true"]).spawn().unwrap();
     let forgotten = Locks::at(old.url()).run("a", &[], "true").spawn().unwrap();
+    // The field of `migrate status` that lists waiters, their number, and the status and message of a switch.
     let (field, count, status, text) = match kind {
         _ if !lists_waiters(kind, &old.url()).await => ("warnings", 0, 0, "waiters were not checked: old service"),
         Kind::Redis | Kind::RedisCluster | Kind::Redlock => ("unidentified_waiters", 2, 0, "does not show its config"),
         _ => ("single_service_waiters", 1, 75, "has a waiter that uses only the old service"),
     };
     let waiters = async || json(&both, &["migrate", "status"]).await[field].as_array().unwrap().clone();
-    within(PATIENCE, async { while waiters().await.len() < count {} }).await;
-    assert_says(&both, &["migrate", "switch"], status, text).await;
+    within(TEST_TIMEOUT, async { while waiters().await.len() < count {} }).await;
+    assert_prints(&both, &["migrate", "switch"], status, text).await;
     if status != 0 {
         assert_eq!(Vec::from_iter(waiters().await.iter().map(|it| it["pid"].clone())), [json!(forgotten.id())]);
         send(Signal::TERM, pid(&forgotten));
@@ -71,7 +72,8 @@ pub(crate) async fn busy_clients_cause_no_refusal(kinds: [Kind; 2], switches: us
     });
     let operator = async {
         for switch in 0..switches {
-            output(&both, &["migrate", "switch", "--back"][..2 + switch % 2]).await;
+            let args: &[&str] = if switch % 2 == 0 { &["migrate", "switch"] } else { &["migrate", "switch", "--back"] };
+            output(&both, args).await;
         }
         is_done.set(true);
     };
@@ -85,28 +87,28 @@ pub(crate) async fn a_rehearsal_is_reported_until_it_is_discarded() {
     let both = migrating(old.url(), &format!("redis://{}", new.address()));
     let record = "lockctl/migration/file-redis/0";
     for args in [&["migrate", "status"][..], &["doctor"]] {
-        assert_says(&both, args, 1, "only the old service records the phase switched").await;
-        assert_says(&both, args, 1, &format!("`lockctl migrate discard {record}`")).await;
+        assert_prints(&both, args, 1, "only the old service records the phase switched").await;
+        assert_prints(&both, args, 1, &format!("`lockctl migrate discard {record}`")).await;
     }
     assert_eq!(json(&both, &["migrate", "status"]).await["warnings"].as_array().unwrap().len(), 1);
-    assert_says(&rehearsal, &["migrate", "discard", record], 78, "switch --back").await;
+    assert_prints(&rehearsal, &["migrate", "discard", record], 78, "switch --back").await;
 
-    assert_says(&both, &["migrate", "discard", record], 0, "was discarded").await;
-    assert_says(&both, &["migrate", "status"], 0, "not-switched").await;
+    assert_prints(&both, &["migrate", "discard", record], 0, "was discarded").await;
+    assert_prints(&both, &["migrate", "status"], 0, "not-switched").await;
     assert_eq!(migration_warnings(&both).await, "");
     assert!(token(&both).await < token(&json!({ "url": old.url() })).await);
 
     // Without a second service, and beside a client that follows the switch.
-    assert_says(&rehearsal, &["run", "a", "true"], 0, "warning: only the new service records").await;
+    assert_prints(&rehearsal, &["run", "a", "true"], 0, "warning: only the new service records").await;
     assert_eq!(json(&json!({ "url": old.url() }), &["migrate", "discard", record]).await["discarded"], true);
     assert_eq!(migration_warnings(&json!({ "url": old.url() })).await, "");
-    assert_says(&both, &["migrate", "discard", "a"], 64, "invalid record").await;
+    assert_prints(&both, &["migrate", "discard", "a"], 64, "invalid record").await;
 }
 
 pub(crate) async fn a_url_that_overrides_a_migration_is_reported() {
     let (old, _new, both) = start().await;
     let args = ["run", "a", "--url", old.url(), "true"];
-    assert_says(&both, &args, 0, "overrides the configuration's migrate_to, so").await;
+    assert_prints(&both, &args, 0, "overrides the configuration's migrate_to, so").await;
     let printed = json(&both, &["migrate", "switch", "--back"]).await;
     assert_eq!((&printed["token_offset"], &*run(&printed, &args).await.stderr), (&json!(0), ""));
 
@@ -114,7 +116,7 @@ pub(crate) async fn a_url_that_overrides_a_migration_is_reported() {
     let overridden = done(command(&config, &["run", "a", "true"]).env("LOCK_URL", old.url())).await;
     assert!(overridden.stderr.contains("overrides the configuration's token_offset"), "{overridden:?}");
     let outer = ["run", "outer", env!("CARGO_BIN_EXE_lockctl")];
-    assert_says(&config, &[&outer[..], &args].concat(), 0, "overrides the configuration's token_offset").await;
+    assert_prints(&config, &[&outer[..], &args].concat(), 0, "overrides the configuration's token_offset").await;
     let unrelated = Locks::new();
     assert_eq!(run(&config, &[&outer[..], &["run", "a", "--url", unrelated.url(), "true"]].concat()).await.stderr, "");
 }
@@ -132,17 +134,17 @@ pub(crate) async fn doctor_compares_a_configuration_with_the_record(kind: Kind) 
 
     let mut swapped = printed.clone();
     swapped["migrate_to"] = old.url().into();
-    assert_says(&swapped, &["doctor"], 1, "switch --back").await;
-    assert_says(&swapped, &["migrate", "status"], 0, "url and migrate_to are swapped").await;
+    assert_prints(&swapped, &["doctor"], 1, "switch --back").await;
+    assert_prints(&swapped, &["migrate", "status"], 0, "url and migrate_to are swapped").await;
     assert_eq!(migration_warnings(&both).await, "");
 
     // A second migration has to begin with the printed offset.
     let wrong_offset = json!({ "url": new.url(), "migrate_to": old.url(), "token_offset": 1 });
-    assert_says(&wrong_offset, &["migrate", "switch"], 78, "with token_offset").await;
+    assert_prints(&wrong_offset, &["migrate", "switch"], 78, "with token_offset").await;
     let record = json(&both, &["migrate", "status"]).await["record"].take();
     let discard = ["migrate", "discard", record.as_str().unwrap()];
-    assert_says(&printed, &discard, 78, "this configuration has the token_offset").await;
-    assert_says(&json!({ "url": old.url() }), &discard, 0, "was discarded on file:").await;
+    assert_prints(&printed, &discard, 78, "this configuration has the token_offset").await;
+    assert_prints(&json!({ "url": old.url() }), &discard, 0, "was discarded on file:").await;
     assert_eq!(migration_warnings(&swapped).await, "");
     let before = token(&printed).await;
     assert!(token(&json(&swapped, &["migrate", "switch"]).await).await > before);
@@ -153,7 +155,7 @@ pub(crate) async fn reset_refuses_the_record() {
     let printed = json(&both, &["migrate", "switch"]).await;
     let before = token(&both).await;
     for config in [&both, &printed] {
-        assert_says(config, &["reset", "lockctl/migration/file-redis/0"], 64, "switch --back").await;
+        assert_prints(config, &["reset", "lockctl/migration/file-redis/0"], 64, "switch --back").await;
     }
     assert!(token(&both).await > before);
 }
@@ -166,7 +168,7 @@ pub(crate) async fn one_service_under_two_names_is_refused(kind: Kind) {
         &if matches!(kind, Kind::File) { format!("{url}/.") } else { service.url_with("op_timeout=9s") },
     );
     for args in [&["run", "a", "echo", "ran"][..], &["migrate", "switch"], &["doctor"]] {
-        assert_says(&both, args, 78, "name the same service").await;
+        assert_prints(&both, args, 78, "name the same service").await;
     }
 }
 
@@ -184,9 +186,9 @@ pub(crate) async fn clients_with_swapped_urls_do_not_deadlock(kind: Kind) {
             .flat_map(|it| status[it].as_array().unwrap());
         waiters.any(|waiter| waiter["service"] == "new")
     };
-    within(PATIENCE, async { while !is_queued(&configs[0]).await {} }).await;
+    within(TEST_TIMEOUT, async { while !is_queued(&configs[0]).await {} }).await;
     if lists_waiters(kind, &one).await {
-        within(PATIENCE, async { while !is_queued(&configs[1]).await {} }).await;
+        within(TEST_TIMEOUT, async { while !is_queued(&configs[1]).await {} }).await;
     } else {
         sleep(Duration::from_secs(2)).await;
     }
@@ -202,12 +204,12 @@ pub(crate) async fn a_refusal_or_a_timeout_names_the_service() {
     for (args, status) in
         [(&["run", "-n", "a", "true"][..], 75), (&["run", "-w0.2", "a", "true"], 75), (&["inspect", "a"], 0)]
     {
-        assert_says(&both, args, status, "only on the new service").await;
+        assert_prints(&both, args, status, "only on the new service").await;
     }
     holder.finish().await;
     new.stop().unwrap();
     both["op_timeout"] = "300ms".into();
     for args in [&["run", "-n", "a", "true"][..], &["inspect", "a"], &["list"], &["release", "a", "--force"]] {
-        assert_says(&both, args, 69, "new service").await;
+        assert_prints(&both, args, 69, "new service").await;
     }
 }

@@ -10,7 +10,7 @@ use lock_matrix::{Certificate, Deployment, Options, Tests};
 use serde_json::Value;
 
 use crate::support::shell::Shell;
-use crate::support::{Locks, PATIENCE, done, lives, within};
+use crate::support::{Locks, TEST_TIMEOUT, done, is_alive, within};
 
 const PARTITION: &str = "client_outage::a_connection_that_fell_silent_is_replaced";
 
@@ -29,7 +29,7 @@ async fn conform(url: &str, arguments: &[&str]) -> Vec<Value> {
     let (_bystander, [job, _]) = locks.holder("application", &[]).await;
     let report = locks.path("report.json");
     let mut suite = locks.lockctl(&["conformance", "--suite", "latest", "--network-faults", "--fail-if-empty"]);
-    let output = within(9 * PATIENCE, suite.arg("--report").arg(&report).args(arguments).output()).await.unwrap();
+    let output = within(9 * TEST_TIMEOUT, suite.arg("--report").arg(&report).args(arguments).output()).await.unwrap();
     assert!(
         output.status.success(),
         "{}\n{}",
@@ -37,7 +37,7 @@ async fn conform(url: &str, arguments: &[&str]) -> Vec<Value> {
         String::from_utf8_lossy(&output.stderr)
     );
     println!("{}", String::from_utf8_lossy(&output.stdout).rsplit("test result:").next().unwrap());
-    assert!(lives(job), "the other client has lost its lock");
+    assert!(is_alive(job), "the other client has lost its lock");
     let report: Value = serde_json::from_slice(&fs::read(report).unwrap()).unwrap();
     report["cases"].as_array().unwrap().clone()
 }

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::captured::CapturedLog;
 use crate::support::service::connect_to;
-use crate::support::{PATIENCE, within};
+use crate::support::{TEST_TIMEOUT, within};
 
 pub(crate) static LOG: LazyLock<CapturedLog> = LazyLock::new(CapturedLog::default);
 
@@ -20,7 +20,7 @@ pub(crate) fn take_down(relay: &Relay) {
 
 /// Uses the lock until the event has been logged for the relay.
 async fn until_logged(lock: &Lock, event: &str, relay: &Relay) {
-    within(PATIENCE, async {
+    within(TEST_TIMEOUT, async {
         while LOG.events(event, &relay.address().to_string()).is_empty() {
             let _ = lock.try_acquire().await;
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;

@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::logs::take_down;
-use crate::support::{Locks, Output, PATIENCE, within};
+use crate::support::{Locks, Output, TEST_TIMEOUT, within};
 
 /// Checks that `watch_holder` waits until `change` has happened, and that it returns for a stale `seen`.
-async fn is_announced<T>(backend: &dyn Backend, seen: Option<&Holder>, change: impl Future<Output = T>) -> T {
+async fn assert_announced<T>(backend: &dyn Backend, seen: Option<&Holder>, change: impl Future<Output = T>) -> T {
     let name = LockName::new("leader").unwrap();
     let mut watch = backend.watch_holder(&name, seen);
     // One hint too many is allowed, such as for a late cleanup.
@@ -23,8 +23,8 @@ async fn is_announced<T>(backend: &dyn Backend, seen: Option<&Holder>, change: i
         assert!(hints < 3, "the watch keeps returning, although the holder is still {seen:?}");
         watch = backend.watch_holder(&name, seen);
     }
-    let (changed, ()) = within(PATIENCE, async { tokio::join!(change, watch) }).await;
-    within(PATIENCE, backend.watch_holder(&name, seen)).await;
+    let (changed, ()) = within(TEST_TIMEOUT, async { tokio::join!(change, watch) }).await;
+    within(TEST_TIMEOUT, backend.watch_holder(&name, seen)).await;
     changed
 }
 
@@ -33,12 +33,13 @@ pub(crate) async fn the_backend_announces_a_new_holder(kind: Kind) {
     let url = deployment.url();
     let backend = Schemes::builtin().builder(url.as_str()).unwrap().into_backend();
     let connect = async || lock_config::connect(&url).await.unwrap().lock("leader").ttl(Duration::from_secs(2));
-    let (first, second) = (connect().await, connect().await);
+    let first = connect().await;
+    let second = connect().await;
     let inspect = async || backend.inspect(&LockName::new("leader").unwrap()).await.unwrap();
     // Redis and PostgreSQL announce only releases.
     let acquire = async || match kind {
         Kind::Redis | Kind::Redlock | Kind::Postgres => first.acquire().await.unwrap(),
-        _ => is_announced(&backend, None, first.acquire()).await.unwrap(),
+        _ => assert_announced(&backend, None, first.acquire()).await.unwrap(),
     };
 
     let leader = acquire().await;
@@ -47,8 +48,8 @@ pub(crate) async fn the_backend_announces_a_new_holder(kind: Kind) {
         drop(leader);
         waiting.await.unwrap().unwrap()
     };
-    let successor = is_announced(&backend, inspect().await.as_ref(), hand_over).await;
-    is_announced(&backend, inspect().await.as_ref(), successor.release()).await.unwrap();
+    let successor = assert_announced(&backend, inspect().await.as_ref(), hand_over).await;
+    assert_announced(&backend, inspect().await.as_ref(), successor.release()).await.unwrap();
     drop(acquire().await);
 }
 

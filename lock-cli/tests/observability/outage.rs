@@ -14,17 +14,19 @@ use tokio::task::JoinSet;
 
 use crate::logs::take_down;
 use crate::scrape::Scrape;
-use crate::support::{PATIENCE, within};
+use crate::support::{TEST_TIMEOUT, within};
 
 const TTL: Duration = Duration::from_secs(6);
 
 /// How often the callers saw each metric's event, by the value of its label.
 #[derive(Default)]
-struct History(BTreeMap<(&'static str, &'static str), f64>);
+struct History {
+    counts: BTreeMap<(&'static str, &'static str), f64>,
+}
 
 impl History {
     fn record(&mut self, metric: &'static str, label: &'static str) {
-        *self.0.entry((metric, label)).or_default() += 1.0;
+        *self.counts.entry((metric, label)).or_default() += 1.0;
     }
 
     /// Makes several concurrent attempts, and returns the guard if one has succeeded.
@@ -34,7 +36,8 @@ impl History {
             let outcome = match result {
                 Ok(None) => "contended",
                 Ok(granted) => {
-                    assert!(std::mem::replace(&mut guard, granted).is_none());
+                    assert!(guard.is_none());
+                    guard = granted;
                     "acquired"
                 }
                 Err(error) if error.kind() == ErrorKind::Unavailable => "unavailable",
@@ -46,7 +49,7 @@ impl History {
     }
 
     async fn acquire(&mut self, lock: &Lock) -> LockGuard {
-        within(PATIENCE, async {
+        within(TEST_TIMEOUT, async {
             loop {
                 if let Some(guard) = self.contend(lock).await {
                     return guard;
@@ -56,17 +59,19 @@ impl History {
         .await
     }
 
+    /// `held` and `waiters` are the expected values of the gauges.
     async fn assert_matches(&self, address: SocketAddr, held: f64, waiters: f64) -> Scrape {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.unwrap();
         let mut response = String::new();
-        within(PATIENCE, stream.read_to_string(&mut response)).await.unwrap();
-        let scraped = Scrape::parse(response.split_once("\r\n\r\n").unwrap().1);
+        within(TEST_TIMEOUT, stream.read_to_string(&mut response)).await.unwrap();
+        let (_headers, body) = response.split_once("\r\n\r\n").unwrap();
+        let scraped = Scrape::parse(body);
         for metric in ["lock_acquisitions_total", "lock_losses_total"] {
-            let recorded = self.0.iter().filter(|((name, _), _)| *name == metric);
+            let recorded = self.counts.iter().filter(|((name, _), _)| *name == metric);
             assert_eq!(scraped.get(metric, ""), recorded.map(|(_, count)| count).sum::<f64>(), "{metric}");
         }
-        for ((metric, label), count) in &self.0 {
+        for ((metric, label), count) in &self.counts {
             assert_eq!(scraped.get(metric, label), *count, "{metric} {label}");
         }
         assert_eq!(scraped.get("lock_wait_duration_seconds_count", ""), scraped.get("lock_acquisitions_total", ""));
@@ -102,7 +107,7 @@ pub(crate) async fn scraped_metrics_match_the_history(kind: Kind) {
     long.extend(long.ttl()).await.unwrap_err();
     history.record("lock_extensions_total", "failed");
     assert!(history.contend(&locks.lock("short")).await.is_none());
-    assert_eq!(within(PATIENCE, long.lost()).await, LossReason::Expired);
+    assert_eq!(within(TEST_TIMEOUT, long.lost()).await, LossReason::Expired);
     // This records the loss, if the client's thread has not done so yet.
     assert_eq!(long.finish().await.unwrap_err().kind(), ErrorKind::Lost);
     history.record("lock_losses_total", "expired");
@@ -111,7 +116,7 @@ pub(crate) async fn scraped_metrics_match_the_history(kind: Kind) {
     assert!(during.get("lock_backend_errors_total", "acquire") >= 4.0);
 
     service.each_relay(Relay::heal);
-    let guard = within(PATIENCE, waiter).await.unwrap().unwrap();
+    let guard = within(TEST_TIMEOUT, waiter).await.unwrap().unwrap();
     history.record("lock_acquisitions_total", "acquired");
     guard.finish().await.unwrap();
     history.record("lock_releases_total", "released");

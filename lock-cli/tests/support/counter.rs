@@ -1,15 +1,15 @@
-//! Many processes, one lock: what they do under it comes out right.
+//! Many processes increment a counter under one lock, and no update may be lost.
 
 use std::fs;
 use std::time::Duration;
 
-use super::{Locks, PATIENCE, done, within};
+use super::{Locks, TEST_TIMEOUT, done, within};
 
 pub(crate) const PROCESSES: usize = 8;
 pub(crate) const ROUNDS: usize = 25;
 
-/// Notes its entry, and whether the holder before it still runs. Then it reads a number, pauses, and writes the number
-/// plus one. If told to, it kills its lockctl, the parent of its watchdog, in between, and would stay for ever.
+/// Logs its entry, and whether the previous holder still runs. Then it reads a number, sleeps, and writes the number
+/// plus one. If `KILL` is set, it skips the write, kills its lockctl (the parent of its watchdog) and keeps running.
 const ADD_ONE: &str = r#"
     uptime() { cut -d' ' -f1 /proc/uptime; }
     cd "$DIRECTORY" || exit
@@ -32,7 +32,7 @@ pub(crate) struct Count {
     tokens: Vec<u64>,
     overlaps: Vec<String>,
     /// The time from each kill to the next entry.
-    pub(crate) costs: Vec<Duration>,
+    pub(crate) recovery_times: Vec<Duration>,
 }
 
 /// Lets `PROCESSES` times `ROUNDS` processes count, of which some are killed.
@@ -56,16 +56,18 @@ pub(crate) async fn count(locks: &Locks, ttl: &'static str, is_killed: fn(usize)
         })
     });
     for series in series.collect::<Vec<_>>() {
-        within(10 * PATIENCE, series).await.unwrap();
+        within(10 * TEST_TIMEOUT, series).await.unwrap();
     }
     let number = fs::read_to_string(locks.path("counter")).unwrap().trim_end().parse().unwrap();
-    let mut count = Count { number, tokens: Vec::new(), overlaps: Vec::new(), costs: Vec::new() };
+    let mut count = Count { number, tokens: Vec::new(), overlaps: Vec::new(), recovery_times: Vec::new() };
     let mut killed_at = None;
     for line in fs::read_to_string(locks.path("log")).unwrap().lines() {
         match line.split(' ').collect::<Vec<_>>()[..] {
             ["enter", token, _, _, at] => {
                 count.tokens.push(token.parse().unwrap());
-                count.costs.extend(killed_at.take().map(|killed_at| seconds(at).saturating_sub(killed_at)));
+                if let Some(killed_at) = killed_at.take() {
+                    count.recovery_times.push(seconds(at).saturating_sub(killed_at));
+                }
             }
             ["kill", at] => killed_at = Some(seconds(at)),
             _ => count.overlaps.push(line.to_owned()),

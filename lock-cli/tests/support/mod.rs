@@ -1,4 +1,4 @@
-//! What the test programs share: lockctl as a child process, and services to run it on.
+//! Helpers that the test programs share: lockctl as a child process, and services to run it on.
 #![allow(dead_code, unused_imports, reason = "each test program uses a part")]
 
 pub(crate) mod counter;
@@ -23,28 +23,28 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::signal::unix::SignalKind;
 
-/// Longer than anything takes that is not broken, even on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// The limit for each wait in a test. Working code stays below it, even on a busy machine.
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The end of a script that prints "ready" and then only handles signals. It uses `wait`, where no signal gets lost:
 /// dash may lose one while it starts a program, or just before it reads.
 pub(crate) const STAY: &str =
     "(trap '' HUP INT QUIT TERM USR1 USR2; exec sleep 1000) & echo ready; while :; do wait $!; done";
 
-/// The program under test. It is killed when the test lets go of it, and its watchdog ends the command then.
+/// Returns the program under test. It is killed when the test drops it, and its watchdog then ends the command.
 pub(crate) fn lockctl() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_lockctl"));
     command.env_remove("LOCK_URL").env_remove("LOCK_CONFIG");
-    watched(command)
+    with_piped_output(command)
 }
 
-fn watched(mut command: Command) -> Command {
-    pass_on_no_ignored_signals();
+fn with_piped_output(mut command: Command) -> Command {
+    reset_ignored_signals();
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     command
 }
 
-/// Locks that nobody else uses, and a directory for what they protect. It goes when the test ends.
+/// The locks of one test, and a temporary directory for the files that they protect.
 pub(crate) struct Locks {
     directory: TempDir,
     url: String,
@@ -55,20 +55,20 @@ pub(crate) struct Locks {
 pub(crate) const BE_LOCKCTL: &str = "BE_LOCKCTL";
 
 impl Locks {
-    /// Locks in a directory of their own.
+    /// Returns file locks in a new directory.
     pub(crate) fn new() -> Self {
         let mut locks = Self::at("");
         locks.url = format!("file:{}", locks.path("locks").display());
         locks
     }
 
-    /// The locks of the service at this URL.
+    /// Returns the locks of the service at this URL.
     pub(crate) fn at(url: impl Into<String>) -> Self {
         let program = env!("CARGO_BIN_EXE_lockctl").into();
         Self { directory: TempDir::new().unwrap(), url: url.into(), program }
     }
 
-    /// The same locks, with a lockctl that knows other schemes.
+    /// Uses `program` in place of lockctl, for example a release, or a build with other schemes.
     pub(crate) fn by(mut self, program: PathBuf) -> Self {
         self.program = program;
         self
@@ -78,35 +78,35 @@ impl Locks {
         &self.url
     }
 
-    /// A path beside the locks, for what they protect.
+    /// Returns a path in the temporary directory.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
-    /// `lockctl` with these arguments, and these locks from its environment.
+    /// Returns a `lockctl` command with these arguments, and with `LOCK_URL` set to these locks.
     pub(crate) fn lockctl(&self, args: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
         command.args(args).env("LOCK_URL", self.url()).env(BE_LOCKCTL, "yes");
-        watched(command)
+        with_piped_output(command)
     }
 
-    /// The same, started by a shell that has run `first` before.
+    /// Like [`lockctl`](Self::lockctl), but started by a shell after it has run `first`.
     pub(crate) fn lockctl_after(&self, first: &str, args: &[&str]) -> Command {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!(r#"{first}; exec "$0" "$@""#), env!("CARGO_BIN_EXE_lockctl")]);
         shell.args(args).env("LOCK_URL", self.url());
-        watched(shell)
+        with_piped_output(shell)
     }
 
-    /// A `lockctl run NAME` of a shell script, with further options.
+    /// Returns a `lockctl run NAME` command for a shell script, with further options.
     pub(crate) fn run(&self, name: &str, options: &[&str], script: &str) -> Command {
         let mut command = self.lockctl(&["run", name]);
         command.args(options).args(["sh", "-c", script]);
         command
     }
 
-    /// A running holder of a lock, with the process ids of its shell and the shell's child. They end only when they are
-    /// made to.
+    /// Starts a holder of a lock, and returns it with the process IDs of its shell and the shell's child. They run
+    /// until they are killed.
     pub(crate) async fn holder(&self, name: &str, options: &[&str]) -> (Child, [Pid; 2]) {
         let mut holder = self.run(name, options, "sleep 1000 & echo $$ $!; wait").spawn().unwrap();
         let members = Output::of(&mut holder).pids().await;
@@ -116,7 +116,7 @@ impl Locks {
         (holder, members.try_into().unwrap())
     }
 
-    /// When the next holder gets lock "a", none of these processes is alive.
+    /// Asserts that none of these processes is alive when the next holder acquires lock "a".
     pub(crate) async fn next_runs_alone(&self, members: [Pid; 2]) {
         let list = members.map(|pid| pid.to_string()).join(" ");
         // A zombie is dead, although `kill -0` succeeds until the watchdog has reaped it. The portable code stops the
@@ -124,20 +124,20 @@ impl Locks {
         let ended = if cfg!(fencelock_portable) { "TZX" } else { "ZX" };
         let script = format!("for pid in {list}; do grep -sv ') [{ended}] ' /proc/$pid/stat; done; echo entered");
         assert_eq!(done(&mut self.run("a", &["--ttl", "2s"], &script)).await.stdout, "entered\n");
-        until(|| !members.into_iter().any(lives)).await;
+        until(|| !members.into_iter().any(is_alive)).await;
     }
 
-    /// What `inspect` says of a lock in JSON.
+    /// Returns the output of `inspect --json` for a lock.
     pub(crate) async fn inspect(&self, name: &str) -> Value {
         self.json(&["inspect", name, "--json"]).await
     }
 
-    /// The one finding of `lockctl doctor` about this, with its exit status.
+    /// Runs `lockctl doctor`, and returns its finding for `check` and its exit status.
     pub(crate) async fn diagnosis(&self, check: &str) -> (Value, i32) {
         let doctor = done(&mut self.lockctl(&["doctor", "--json"])).await;
-        let told: Value = serde_json::from_str(&doctor.stdout).unwrap_or_else(|_| panic!("{doctor:?}"));
-        let finding = told["findings"].as_array().unwrap().iter().find(|finding| finding["check"] == check);
-        (finding.unwrap_or_else(|| panic!("{told}")).clone(), doctor.status.unwrap())
+        let report: Value = serde_json::from_str(&doctor.stdout).unwrap_or_else(|_| panic!("{doctor:?}"));
+        let finding = report["findings"].as_array().unwrap().iter().find(|finding| finding["check"] == check);
+        (finding.unwrap_or_else(|| panic!("{report}")).clone(), doctor.status.unwrap())
     }
 
     /// Runs one case of the conformance suite, with another process in it. All cases would take a minute on some
@@ -146,14 +146,14 @@ impl Locks {
         let report = self.path("report.json");
         let mut suite = self.lockctl(&["conformance", "processes::a_lock", "--report", report.to_str().unwrap()]);
         // A case is repeated with longer times if the machine is too slow.
-        let ended = within(8 * PATIENCE, suite.output()).await.unwrap();
+        let ended = within(8 * TEST_TIMEOUT, suite.output()).await.unwrap();
         assert!(ended.status.success(), "{ended:?}");
         let report: Value = serde_json::from_slice(&fs::read(report).unwrap()).unwrap();
         let passed = report["cases"].as_array().unwrap().iter().filter(|case| case["outcome"] == "passed").count();
         assert_eq!(passed, 1, "{report}");
     }
 
-    /// What `lockctl` prints in JSON.
+    /// Runs `lockctl`, asserts that it succeeds, and parses its output as JSON.
     pub(crate) async fn json(&self, args: &[&str]) -> Value {
         let done = done(&mut self.lockctl(args)).await;
         assert_eq!(done.status, Some(0), "{done:?}");
@@ -174,7 +174,7 @@ pub(crate) async fn assert_refused(locks: &Locks, options: &[&str]) -> Done {
     refused
 }
 
-/// What has become of a process.
+/// The exit status and the output of a process.
 #[derive(Debug)]
 pub(crate) struct Done {
     /// None when a signal ended it.
@@ -183,24 +183,24 @@ pub(crate) struct Done {
     pub(crate) stderr: String,
 }
 
-/// Runs a process to its end.
+/// Runs a process until it exits.
 pub(crate) async fn done(command: &mut Command) -> Done {
     finished(command.spawn().unwrap()).await
 }
 
-/// Waits for the end of a process.
+/// Waits until a process exits.
 pub(crate) async fn finished(child: Child) -> Done {
-    let output = within(PATIENCE, child.wait_with_output()).await.unwrap();
+    let output = within(TEST_TIMEOUT, child.wait_with_output()).await.unwrap();
     let [stdout, stderr] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
     Done { status: output.status.code(), stdout, stderr }
 }
 
 /// Makes sure that no program of these tests inherits an ignored signal, as SIGINT is in the background of a script.
-pub(crate) fn pass_on_no_ignored_signals() {
+pub(crate) fn reset_ignored_signals() {
     static DONE: Once = Once::new();
     DONE.call_once(|| {
         for signal in [Signal::HUP, Signal::INT, Signal::QUIT] {
-            if has(getpid(), "SigIgn", signal) {
+            if is_in_signal_set(getpid(), "SigIgn", signal) {
                 // Signals with a handler get the default action in the programs that are started.
                 let _ = tokio::signal::unix::signal(SignalKind::from_raw(signal.as_raw())).unwrap();
             }
@@ -208,7 +208,7 @@ pub(crate) fn pass_on_no_ignored_signals() {
     });
 }
 
-/// What a process writes, line by line.
+/// The standard output of a process, line by line.
 pub(crate) struct Output(Lines<BufReader<ChildStdout>>);
 
 impl Output {
@@ -218,13 +218,13 @@ impl Output {
 
     /// The next line.
     pub(crate) async fn line(&mut self) -> String {
-        within(PATIENCE, self.0.next_line()).await.unwrap().expect("one more line")
+        within(TEST_TIMEOUT, self.0.next_line()).await.unwrap().expect("one more line")
     }
 
     /// The lines up to the end.
     pub(crate) async fn rest(&mut self) -> Vec<String> {
         let mut rest = Vec::new();
-        while let Some(line) = within(PATIENCE, self.0.next_line()).await.unwrap() {
+        while let Some(line) = within(TEST_TIMEOUT, self.0.next_line()).await.unwrap() {
             rest.push(line);
         }
         rest
@@ -237,31 +237,31 @@ impl Output {
     }
 }
 
-/// Waits for what must come within `limit`.
+/// Awaits `future`, and panics with the caller's location if that takes longer than `limit`.
 #[track_caller]
-pub(crate) fn within<T>(limit: Duration, what: impl Future<Output = T>) -> impl Future<Output = T> {
+pub(crate) fn within<T>(limit: Duration, future: impl Future<Output = T>) -> impl Future<Output = T> {
     let caller = std::panic::Location::caller();
     async move {
-        let done = tokio::time::timeout(limit, what).await;
+        let done = tokio::time::timeout(limit, future).await;
         done.unwrap_or_else(|_| panic!("{caller}: not within {limit:?}"))
     }
 }
 
-/// Waits until `holds` is true, and returns how long that took.
+/// Polls until `condition` is true, and returns the elapsed time.
 #[track_caller]
-pub(crate) fn until(holds: impl Fn() -> bool) -> impl Future<Output = Duration> {
+pub(crate) fn until(condition: impl Fn() -> bool) -> impl Future<Output = Duration> {
     let clock = Clock::system();
     let start = clock.now();
-    within(PATIENCE, async move {
-        while !holds() {
+    within(TEST_TIMEOUT, async move {
+        while !condition() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         clock.now().since(start)
     })
 }
 
-/// Whether a process is there and has not ended.
-pub(crate) fn lives(pid: Pid) -> bool {
+/// Whether a process exists and is not a zombie.
+pub(crate) fn is_alive(pid: Pid) -> bool {
     !matches!(state(pid), None | Some('Z' | 'X'))
 }
 
@@ -272,17 +272,19 @@ pub(crate) fn state(pid: Pid) -> Option<char> {
 
 /// Whether a process has a handler for a signal.
 pub(crate) fn catches(pid: Pid, signal: Signal) -> bool {
-    has(pid, "SigCgt", signal)
+    is_in_signal_set(pid, "SigCgt", signal)
 }
 
 /// Whether a signal is in one of the signal sets in a process's `/proc/PID/status`.
-fn has(pid: Pid, set: &str, signal: Signal) -> bool {
+fn is_in_signal_set(pid: Pid, set: &str, signal: Signal) -> bool {
     let status = fs::read_to_string(format!("/proc/{}/status", pid.as_raw_nonzero())).unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix(set)?.strip_prefix(":\t"));
-    mask.is_some_and(|mask| u64::from_str_radix(mask, 16).unwrap() >> (signal.as_raw() - 1) & 1 == 1)
+    let Some(mask) = mask else { return false };
+    let signal_bit = 1 << (signal.as_raw() - 1);
+    u64::from_str_radix(mask, 16).unwrap() & signal_bit != 0
 }
 
-/// The parent of a process: of a command, its watchdog.
+/// Returns the parent of a process. The parent of a command is its watchdog.
 pub(crate) fn parent(pid: Pid) -> Pid {
     let stat = stat(pid).expect("the process is there");
     Pid::from_raw(stat.split(' ').nth(1).unwrap().parse().unwrap()).unwrap()
@@ -298,14 +300,14 @@ pub(crate) async fn start_is_reported(command: Pid) {
 }
 
 /// All descendants of a process.
-pub(crate) fn below(pid: Pid) -> Vec<Pid> {
+pub(crate) fn descendants(pid: Pid) -> Vec<Pid> {
     let number = pid.as_raw_nonzero();
     let children = fs::read_to_string(format!("/proc/{number}/task/{number}/children")).unwrap_or_default();
     let children = children.split_whitespace().map(|pid| Pid::from_raw(pid.parse().unwrap()).unwrap());
-    children.flat_map(|child| [vec![child], below(child)].concat()).collect()
+    children.flat_map(|child| [vec![child], descendants(child)].concat()).collect()
 }
 
-/// Whether a process is the first of its session. In a container the session of others may be 0, one from outside.
+/// Whether a process is a session leader. In a container, a session that began outside has the ID 0.
 pub(crate) fn leads_a_session(pid: Pid) -> bool {
     let session = stat(pid).and_then(|stat| stat.split(' ').nth(3)?.parse().ok());
     session == Some(pid.as_raw_nonzero().get())
@@ -314,7 +316,8 @@ pub(crate) fn leads_a_session(pid: Pid) -> bool {
 /// The fields of `/proc/PID/stat`, from the state on.
 fn stat(pid: Pid) -> Option<String> {
     let stat = fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
-    Some(stat.rsplit_once(") ")?.1.to_owned())
+    let (_pid_and_name, fields) = stat.rsplit_once(") ")?;
+    Some(fields.to_owned())
 }
 
 /// Sends a signal to one process.

@@ -26,7 +26,7 @@ pub(crate) async fn connect_to(service: &Deployment, mut fields: Value) -> LockC
 }
 
 /// Sends a command to a Redis server as its operator, and returns the response, which must not be an error.
-pub(crate) async fn tell(server: &Server, command: &str) -> String {
+pub(crate) async fn redis_command(server: &Server, command: &str) -> String {
     let mut connection = TcpStream::connect(server.address()).await.unwrap();
     connection.write_all(format!("{command}\r\nQUIT\r\n").as_bytes()).await.unwrap();
     let mut response = String::new();
@@ -56,6 +56,7 @@ pub(crate) fn assert_failed(done: &Done, status: i32, message: &str) {
     assert!(done.status == Some(status) && done.stderr.contains(message), "expected {status}, {message:?}: {done:?}");
 }
 
+/// Returns whether the backend can list a lock's waiters. Only file locks and S3 may lack that.
 pub(crate) async fn lists_waiters(kind: Kind, url: &str) -> bool {
     let Err(error) = lock_config::connect(url).await.unwrap().lock("any").waiters().await else { return true };
     assert!(error.kind() == ErrorKind::Unsupported && matches!(kind, Kind::File | Kind::S3), "{error}");

@@ -11,7 +11,9 @@ use tokio::process::Command;
 use super::version::Version;
 use super::within;
 
-pub(crate) struct Shell(TempDir);
+pub(crate) struct Shell {
+    directory: TempDir,
+}
 
 impl Shell {
     pub(crate) fn new() -> Self {
@@ -21,20 +23,20 @@ impl Shell {
     pub(crate) fn with_lockctl(version: Version) -> Self {
         let directory = TempDir::new().unwrap();
         symlink(version.binary(), directory.path().join("lockctl")).unwrap();
-        Self(directory)
+        Self { directory }
     }
 
     pub(crate) fn directory(&self) -> &Path {
-        self.0.path()
+        self.directory.path()
     }
 
     /// Returns the URL of a lock directory, which scripts have as `$LOCAL`.
     pub(crate) fn local_url(&self) -> String {
-        format!("file:{}/locks", self.0.path().display())
+        format!("file:{}/locks", self.directory.path().display())
     }
 
     pub(crate) fn write(&self, name: &str, contents: impl AsRef<[u8]>) {
-        fs::write(self.0.path().join(name), contents).unwrap();
+        fs::write(self.directory.path().join(name), contents).unwrap();
     }
 
     /// Runs `script` with `argument` as `$1`, and returns its status and both of its outputs.
@@ -46,8 +48,12 @@ impl Shell {
     pub(crate) async fn run_within(&self, limit: Duration, script: &str, argument: &str) -> (i32, String) {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("exec 2>&1; ulimit -v 1000000; {script}"), "sh", argument]);
-        shell.env_clear().env("PATH", format!("{}:{}", self.0.path().display(), env::var("PATH").unwrap()));
-        shell.env("HOME", self.0.path()).env("LOCAL", self.local_url()).current_dir(&self.0).kill_on_drop(true);
+        shell.env_clear().env("PATH", format!("{}:{}", self.directory.path().display(), env::var("PATH").unwrap()));
+        shell
+            .env("HOME", self.directory.path())
+            .env("LOCAL", self.local_url())
+            .current_dir(&self.directory)
+            .kill_on_drop(true);
         let output = within(limit, shell.output()).await.unwrap();
         (output.status.code().unwrap_or(-1), String::from_utf8(output.stdout).unwrap())
     }

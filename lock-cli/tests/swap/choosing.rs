@@ -34,7 +34,7 @@ pub(super) async fn every_listed_setup_meets_the_requirements() {
         assert_eq!(Vec::from_iter(plain.map(|setup| setup["setup"].as_str().unwrap())), expected);
         assert_eq!(setups.len() > expected.len(), require.contains("clock-jump"));
         for setup in setups {
-            let delay = (setup["needs_takeover_delay"] == true).then_some("30s");
+            let delay = if setup["needs_takeover_delay"] == true { Some("30s") } else { None };
             let config = json!({ "url": setup["url"], "require": require, "takeover_delay": delay });
             serde_json::from_value::<LockConfig>(config).unwrap().builder().unwrap();
         }
@@ -55,10 +55,15 @@ pub(super) async fn order_and_ttl_limits_are_those_of_the_manual() {
     };
     let concepts = page("concepts");
     let backends = row("scheme").into_iter().zip(row("order")).zip(row("minimum TTL")).zip(row("maximum TTL"));
-    for (((scheme, order), min), max) in backends.filter(|(((scheme, _), _), _)| *scheme != "memory") {
+    for (((scheme, order), min), max) in backends {
+        if scheme == "memory" {
+            continue;
+        }
         let documented = concepts.lines().find(|line| line.starts_with(&format!("| [{scheme}]"))).unwrap();
         assert!(documented.to_lowercase().contains(&format!("| {order} |")), "{scheme} has {order}: {documented}");
-        let limits = page(scheme).rsplit_once("## Limits").unwrap().1.replace([' ', '\n'], "");
+        let backend_page = page(scheme);
+        let (_, limits) = backend_page.rsplit_once("## Limits").unwrap();
+        let limits = limits.replace([' ', '\n'], "");
         let max = match max {
             "1day" => "24h",
             "1m" => "60s",

@@ -11,7 +11,7 @@ use lock_lab::{ETCD, MARIADB, POSTGRES, REDIS, Server, ZOOKEEPER, redis, tests};
 use lock_matrix::Kind::{self, Etcd, File, MySql, Redis, ZooKeeper};
 use lock_matrix::{Tests, calls, until};
 
-use crate::support::service::tell;
+use crate::support::service::redis_command;
 
 pub(crate) fn register(tests: &mut Tests) {
     let local = tests![
@@ -58,13 +58,13 @@ pub(crate) fn register(tests: &mut Tests) {
 
 /// Starts a replica, and waits until `primary` has this many.
 async fn add_replica(primary: &Server, total: usize) -> Server {
-    tell(primary, "CONFIG SET repl-diskless-sync-delay 0").await;
+    redis_command(primary, "CONFIG SET repl-diskless-sync-delay 0").await;
     let port = primary.address().port().to_string();
     let replica = Server::start(|own| redis(own).with_args(["--replicaof", "127.0.0.1", &port])).await.unwrap();
     until(async || {
         // A replica acknowledges only once it has received a write.
-        tell(primary, "PUBLISH replication test").await;
-        let info = tell(primary, "INFO replication").await;
+        redis_command(primary, "PUBLISH replication test").await;
+        let info = redis_command(primary, "INFO replication").await;
         info.lines().filter(|line| line.contains("state=online") && !line.contains("offset=0,")).count() == total
     })
     .await;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use crate::support::shell::Shell;
-use crate::support::{Locks, PATIENCE, within};
+use crate::support::{Locks, TEST_TIMEOUT, within};
 
 /// Holds a lock, a shared lock, a permit, a set and a job's period in nested runs, and then runs its arguments.
 const HOLD_ALL: &str = r#"
@@ -55,7 +55,7 @@ pub(super) async fn one_configuration_runs_every_primitive(kind: Kind, round_tri
     shell.write("hold_all", HOLD_ALL);
     shell.write("beside_production", BESIDE_PRODUCTION);
     // At a distance, each lockctl in the script needs many round trips.
-    let script = shell.run_within(4 * PATIENCE, "LOCK_CONFIG=staging.json sh hold_all sh beside_production", "");
+    let script = shell.run_within(4 * TEST_TIMEOUT, "LOCK_CONFIG=staging.json sh hold_all sh beside_production", "");
     let expected = "[]\n\"nightly\" has no recorded period\n\"job\" was not held\n\"nightly\" had no recorded period\n\
                     no reader\nproduction ran\n";
     assert_eq!(script.await, (0, expected.to_owned()));
@@ -75,7 +75,7 @@ pub(super) async fn one_configuration_runs_every_primitive(kind: Kind, round_tri
         assert_eq!((leader.name.as_str(), leader.token), ("leader", Some(lease.token())));
         assert_clients_without_a_namespace_see_stored_names(&url).await;
     });
-    within(PATIENCE, term).await.unwrap().unwrap();
+    within(TEST_TIMEOUT, term).await.unwrap().unwrap();
 }
 
 async fn assert_clients_without_a_namespace_see_stored_names(url: &str) {
@@ -92,8 +92,9 @@ async fn assert_clients_without_a_namespace_see_stored_names(url: &str) {
 pub(super) async fn a_long_listing_stays_in_its_namespace(kind: Kind) {
     let (_service, url) = start(kind, None).await;
     let count = if matches!(kind, Kind::Etcd | Kind::ZooKeeper) { 1100 } else { 100 };
-    let [before, own, after] =
-        [connect(config(&url, "a")).await, connect(config(&url, "b")).await, connect(config(&url, "c")).await];
+    let before = connect(config(&url, "a")).await;
+    let own = connect(config(&url, "b")).await;
+    let after = connect(config(&url, "c")).await;
     let _neighbors = [before.lock("z").await.unwrap(), after.lock("0").await.unwrap()];
     let names = Vec::from_iter((0..count).map(|number| format!("orders/{number:04}")));
     let acquires = stream::iter(&names).map(async |name| own.lock(name).await.unwrap());
@@ -106,7 +107,7 @@ pub(super) async fn the_suite_passes_in_a_namespace(kind: Kind) {
     let locks = Locks::new();
     fs::write(locks.path("c.json"), config(&url, "staging").to_string()).unwrap();
     let mut suite = locks.lockctl(&["conformance", "--suite", "latest", "--config"]);
-    let output = within(30 * PATIENCE, suite.arg(locks.path("c.json")).output()).await.unwrap();
+    let output = within(30 * TEST_TIMEOUT, suite.arg(locks.path("c.json")).output()).await.unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && report.contains("almost_the_same"), "{report}");
 }

@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::add_replica;
-use crate::support::service::tell;
+use crate::support::service::redis_command;
 use crate::support::shell::Shell;
 
 const DOCTOR: &str = r#"lockctl doctor --url "$1""#;
@@ -29,7 +29,7 @@ pub(super) async fn doctor_does_not_say_that_locks_work_during_a_delay() {
 pub(super) async fn a_backup_is_named_as_the_cause_of_a_lock_delay() {
     let (server, url, shell) = start().await;
     shell.expect(r#"lockctl run --url "$1?lock_delay=2s" job true"#, &url, 0, "first use").await;
-    tell(&server, "CONFIG SET repl-diskless-sync-delay 0").await;
+    redis_command(&server, "CONFIG SET repl-diskless-sync-delay 0").await;
     shell.expect("redis-cli -u \"$1\" --rdb backup.rdb", &url, 0, "").await;
     // Both the request that starts the delay and a later one name it.
     let url = format!("{url}?lock_delay=1h");
@@ -37,7 +37,7 @@ pub(super) async fn a_backup_is_named_as_the_cause_of_a_lock_delay() {
         shell.expect(DOCTOR, &url, 1, "as after a backup").await;
         assert!(!shell.acquire(&url, 69, "as after a backup").await.contains("restart"));
     }
-    tell(&server, "FLUSHALL").await;
+    redis_command(&server, "FLUSHALL").await;
     assert!(!shell.acquire(&url, 69, "flush").await.contains("backup"));
 }
 
@@ -45,15 +45,15 @@ pub(super) async fn doctor_warns_of_a_writable_replica() {
     let (primary, url, shell) = start().await;
     let _replica = add_replica(&primary, 1).await;
     shell.expect(DOCTOR, &url, 0, "after a failover, this server rejects writes").await;
-    tell(&primary, "CONFIG SET replica-read-only no").await;
+    redis_command(&primary, "CONFIG SET replica-read-only no").await;
     shell.expect(DOCTOR, &url, 1, "replica-read-only is no").await;
-    tell(&primary, "ACL SETUSER default -config").await;
+    redis_command(&primary, "ACL SETUSER default -config").await;
     shell.expect(DOCTOR, &url, 0, "not checked: CONFIG GET does not show replica-read-only").await;
 }
 
 pub(super) async fn a_denied_key_is_not_reported_as_denied_commands() {
     let (server, _, shell) = start().await;
-    tell(&server, "ACL SETUSER app on >secret +@all ~other:*").await;
+    redis_command(&server, "ACL SETUSER app on >secret +@all ~other:*").await;
     let url = format!("redis://app:secret@{}", server.address());
     let remedy = "allow the keys of the prefix in the user's ACL";
     shell.acquire(&url, 77, remedy).await;
@@ -62,7 +62,7 @@ pub(super) async fn a_denied_key_is_not_reported_as_denied_commands() {
         !report.contains("EVAL") && !report.contains("ZADD") && !report.contains("enable the commands"),
         "{report}"
     );
-    tell(&server, "ACL SETUSER app -pttl").await;
+    redis_command(&server, "ACL SETUSER app -pttl").await;
     shell.expect(DOCTOR, &url, 77, "the user's ACL denies the keys; PTTL denied").await;
 }
 

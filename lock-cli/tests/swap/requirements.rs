@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::add_replica;
-use crate::support::service::tell;
+use crate::support::service::redis_command;
 use crate::support::shell::Shell;
 
 /// Runs a lockctl `command` with a configuration, and asserts its status and a part of its output.
@@ -103,12 +103,12 @@ pub(super) async fn a_failover_needs_confirmations_from_every_redis_replica() {
     assert_met(&url("replicas=1"), "exclusion:failover").await;
 
     // A backup that waits for its snapshot does not count as a replica.
-    tell(&primary, "CONFIG SET repl-diskless-sync-delay 600").await;
+    redis_command(&primary, "CONFIG SET repl-diskless-sync-delay 600").await;
     let mut backup = TcpStream::connect(primary.address()).await.unwrap();
     backup.write_all(b"REPLCONF capa eof\r\n").await.unwrap();
     backup.read_exact(&mut [0; "+OK\r\n".len()]).await.unwrap();
     backup.write_all(b"SYNC\r\n").await.unwrap();
-    until(async || tell(&primary, "INFO replication").await.contains("connected_slaves:2")).await;
+    until(async || redis_command(&primary, "INFO replication").await.contains("connected_slaves:2")).await;
     assert_met(&url("replicas=1"), "exclusion:failover").await;
     drop(backup);
 

@@ -4,7 +4,7 @@ use lock_matrix::{Deployment, Kind};
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::support::service::tell;
+use crate::support::service::redis_command;
 use crate::support::shell::Shell;
 use crate::support::{Locks, done, pid, send};
 
@@ -29,7 +29,11 @@ async fn runs_after_a_crash(locks: &Locks, name: &str, target: &[&str], options:
     let lock = if target.contains(&"--permits") { format!("{name}/permit/0") } else { name.to_owned() };
     let (holder, _) = locks.holder(name, &target).await;
     send(Signal::KILL, pid(&holder));
-    for lock in [lock.as_str()].into_iter().chain(target.iter().copied().filter(|word| *word == "second")) {
+    let mut held = vec![lock.as_str()];
+    if target.contains(&"second") {
+        held.push("second");
+    }
+    for lock in held {
         // Without the delay, this waits only for the grant to expire, and leaves the mark alone.
         assert_eq!(done(&mut locks.run(lock, &[], "true")).await.status, Some(0));
     }
@@ -79,7 +83,7 @@ pub(super) async fn mistakes_are_explained() {
 pub(super) async fn doctor_needs_the_permission_for_marks() {
     let service = Deployment::start(Kind::Redis).await;
     // All keys except "lock:<TAB>watermark NAME".
-    tell(&service.servers()[0], "ACL SETUSER app on >secret &* +@all ~lock:?[^w]* ~lock:?wr* ~lock:").await;
+    redis_command(&service.servers()[0], "ACL SETUSER app on >secret &* +@all ~lock:?[^w]* ~lock:?wr* ~lock:").await;
     let url = service.url().replace("//", "//app:secret@");
     let shell = Shell::new();
     shell.write("c.json", json!({ "url": url, "takeover_delay": "2s" }).to_string());

@@ -7,7 +7,7 @@ use lock_matrix::{DateShift, Deployment, Kind, Options, until};
 use serde_json::json;
 
 use super::connect;
-use crate::support::service::tell;
+use crate::support::service::redis_command;
 
 const TTL: &str = "8s";
 
@@ -52,7 +52,11 @@ impl Service {
     /// Returns a URL, and the relays through which it leads.
     async fn route(&self) -> (String, Vec<Relay>) {
         let mut relays = Vec::new();
-        for server in self.dates.as_ref().map_or_else(|| self.deployment.addresses(), |dates| vec![dates.address]) {
+        let servers = match &self.dates {
+            Some(dates) => vec![dates.address],
+            None => self.deployment.addresses(),
+        };
+        for server in servers {
             relays.push(Relay::to(server).await.unwrap());
         }
         let mut addresses = relays.iter().map(Relay::address);
@@ -78,9 +82,9 @@ impl Service {
             }
             Fault::Eviction => {
                 let server = &self.deployment.servers()[0];
-                tell(server, "CONFIG SET maxmemory 1").await;
+                redis_command(server, "CONFIG SET maxmemory 1").await;
                 until(async || operator.list("").await.unwrap().is_empty()).await;
-                tell(server, "CONFIG SET maxmemory 0").await;
+                redis_command(server, "CONFIG SET maxmemory 0").await;
             }
             Fault::ForceRelease => {
                 for holder in operator.list("").await.unwrap() {
@@ -139,7 +143,7 @@ pub(super) async fn a_lock_delay_covers_lost_marks(kind: Kind) {
         (guard, relays)
     };
     let (first, _relays) = hold_and_partition().await;
-    tell(&service.deployment.servers()[0], "FLUSHALL").await;
+    redis_command(&service.deployment.servers()[0], "FLUSHALL").await;
     let (second, _relays) = soon(hold_and_partition()).await;
     assert!(!first.is_held());
 
@@ -157,7 +161,7 @@ pub(super) async fn a_mark_survives_a_rolling_restart(kind: Kind) {
     for server in service.servers() {
         server.restart(Data::Lost).await.unwrap();
         until(async || {
-            tell(server, "EXISTS lock:leader \"lock:\\twatermark @takeover:leader\"").await.starts_with(":2")
+            redis_command(server, "EXISTS lock:leader \"lock:\\twatermark @takeover:leader\"").await.starts_with(":2")
         })
         .await;
     }

@@ -7,7 +7,7 @@ use lock_matrix::{Deployment, Kind, Options};
 use serde_json::json;
 
 use super::connect;
-use crate::support::{PATIENCE, within};
+use crate::support::{TEST_TIMEOUT, within};
 
 const LOCKS: usize = 100;
 
@@ -22,7 +22,8 @@ pub(super) async fn many_distant_locks_are_handed_over_and_taken_over(kind: Kind
     let options = Options { round_trip: Some(Duration::from_millis(70)), ..Options::default() };
     let service = Deployment::start_with(kind, options).await.unwrap();
     let config = json!({ "url": service.url(), "takeover_delay": DELAY.as_secs() });
-    let [first, second] = [connect(config.clone()).await, connect(config).await];
+    let first = connect(config.clone()).await;
+    let second = connect(config).await;
     let guards = acquire_all(&first).await;
 
     // A delayed acquisition would exceed this limit.
@@ -37,5 +38,5 @@ pub(super) async fn many_distant_locks_are_handed_over_and_taken_over(kind: Kind
         assert!(!old.is_held() && Clock::system().now() >= started + DELAY);
         guard.finish().await.unwrap();
     });
-    within(DELAY + PATIENCE, join_all(takeovers)).await;
+    within(DELAY + TEST_TIMEOUT, join_all(takeovers)).await;
 }

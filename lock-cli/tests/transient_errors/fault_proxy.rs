@@ -1,4 +1,4 @@
-//! A TCP proxy before all servers of a deployment, which fails one request.
+//! A TCP proxy in front of all servers of a deployment, which fails one request.
 //!
 //! Whatever a client writes in one piece counts as a request, so the steps of a handshake do too.
 use std::io;
@@ -86,7 +86,8 @@ async fn forward(
         if length == 0 {
             return Ok(());
         }
-        let fails = countdown.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)) == Ok(1);
+        let previous = countdown.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let fails = previous == Ok(1);
         if !fails {
             server.write_all(&request[..length]).await?;
             continue;

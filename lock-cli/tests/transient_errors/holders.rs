@@ -1,4 +1,4 @@
-//! A client that has worked keeps trying, and says why if it loses its lock.
+//! A client that has worked keeps retrying, and reports the cause if it loses its lock.
 use std::fs;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::support::service::{assert_failed, assert_ran, connect_to};
-use crate::support::{Locks, PATIENCE, done, finished, within};
+use crate::support::{Locks, TEST_TIMEOUT, done, finished, within};
 
 pub(super) async fn a_waiter_outlasts_rejected_logins_and_backs_off(kind: Kind) {
     const REJECTED_FOR: u64 = 8;
@@ -18,7 +18,7 @@ pub(super) async fn a_waiter_outlasts_rejected_logins_and_backs_off(kind: Kind) 
     let held = holder.lock("a").ttl(Duration::from_secs(60)).acquire().await.unwrap();
     // With such a TTL, a waiter retries several times per second.
     let lock = connect_to(&service, json!({ "ttl": "2s" })).await.lock("a");
-    let (acquired, ()) = tokio::join!(within(PATIENCE * 4, lock.acquire()), async {
+    let (acquired, ()) = tokio::join!(within(TEST_TIMEOUT * 4, lock.acquire()), async {
         sleep(Duration::from_secs(2)).await;
         service.set_password("hunter2-second").await;
         service.each_relay(Relay::reset);
@@ -71,7 +71,7 @@ pub(super) async fn a_loss_names_the_failure_and_the_server(kind: Kind) {
             service.each_relay(fault);
             std::future::pending::<()>().await;
         });
-        let error = within(PATIENCE, run).await.unwrap_err();
+        let error = within(TEST_TIMEOUT, run).await.unwrap_err();
         let job = finished(job).await;
         assert_eq!(error.kind(), ErrorKind::Lost);
         assert_failed(&job, 70, "the last extension failed");
@@ -89,9 +89,11 @@ pub(super) async fn a_resent_write_does_not_fail_a_job() {
     for n in 1.. {
         let mut writes = 0;
         let resend = move |request: &mut interceptor::Request| {
-            writes += usize::from(request.method() == "PUT");
-            if request.method() == "PUT" && writes == n {
-                request.forward_blocking(server).unwrap();
+            if request.method() == "PUT" {
+                writes += 1;
+                if writes == n {
+                    request.forward_blocking(server).unwrap();
+                }
             }
             None
         };

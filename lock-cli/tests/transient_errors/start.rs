@@ -94,7 +94,7 @@ pub(super) async fn a_long_hiccup_neither_skips_a_job_nor_sends_mail() {
         let rule = move |request: &mut interceptor::Request| {
             let elapsed = request.started - *first_request.get_or_insert(request.started);
             let is_throttled = request.grants() && elapsed < Duration::from_millis(1500 + job * 200);
-            is_throttled.then(|| interceptor::response("503 Slow Down", "<Code>SlowDown</Code>"))
+            if is_throttled { Some(interceptor::response("503 Slow Down", "<Code>SlowDown</Code>")) } else { None }
         };
         let (address, _) = interceptor::start(service.addresses()[0], rule).await;
         let flags = if job % 2 == 0 { &["-n"][..] } else { &["-w", "0"] };
