@@ -22,14 +22,16 @@ async fn assert_runs_once(line: &str) {
         let done = terminal.run("sh", &format!("{exports}{line}")).await;
         // Cron would send a mail otherwise.
         assert_eq!((done.status, done.stdout.as_str(), done.stderr.as_str()), (Some(0), "", ""));
-        assert_eq!(terminal.noted("runs"), ["reindex"]);
+        assert_eq!(terminal.lines_of("runs"), ["reindex"]);
     }
 }
 
 pub(crate) async fn the_line_for_cron_runs() {
     let crontab = only("recipes.md", "cron", "crontab");
     let line = crontab.lines().last().unwrap();
-    let (schedule, job) = line.split_at(line.match_indices(' ').nth(4).unwrap().0);
+    // The schedule has five fields.
+    let (end_of_schedule, _) = line.match_indices(' ').nth(4).unwrap();
+    let (schedule, job) = line.split_at(end_of_schedule);
     assert!(schedule.chars().all(|sign| "*/ ".contains(sign) || sign.is_ascii_digit()), "{schedule}");
     // Cron would end the line there.
     assert!(!job.contains('%'), "{job}");
@@ -57,8 +59,8 @@ pub(crate) async fn systemd_accepts_the_units() {
         .stderr(Stdio::piped());
     match verify.output().await {
         Ok(verified) => {
-            let told = String::from_utf8_lossy(&verified.stderr);
-            assert!(!told.contains("reindex."), "{told}");
+            let stderr = String::from_utf8_lossy(&verified.stderr);
+            assert!(!stderr.contains("reindex."), "{stderr}");
         }
         Err(error) => println!("the unit was not checked: systemd-analyze: {error}"),
     }

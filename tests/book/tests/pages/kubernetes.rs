@@ -15,7 +15,7 @@ pub(crate) async fn the_examples_work_with_the_documented_role() {
 
     let commands = only("kubernetes.md", "Connect from outside the cluster", "sh");
     let script = format!("export KUBECONFIG={files}/kubeconfig KUBECACHEDIR={files}/cache\n{commands}");
-    let shown = terminal.run("sh", &script).await.well();
+    let shown = terminal.run("sh", &script).await.expect_success();
     assert!(shown.contains("HOLDER") && shown.contains(&format!(" {}_", lock_core::About::this_process().host)));
 
     if terminal.run("sh", "unshare -rm true").await.status != Some(0) && env::var_os("CI").is_none() {
@@ -39,8 +39,8 @@ pub(crate) async fn the_examples_work_with_the_documented_role() {
         // A test that crosses the end of an hour would run the job twice.
         let command = Vec::from_iter(words.map(|word| word.as_str().unwrap())).join(" ").replace("per 1h", "per 366d");
         let run = format!("unshare -rm sh -ec '{pod_setup}; LOCK_URL={} {command}'", container["env"][0]["value"]);
-        terminal.run("sh", &format!("{run} &\n{run}\nwait $!")).await.well();
+        terminal.run("sh", &format!("{run} &\n{run}\nwait $!")).await.expect_success();
     }
-    assert_eq!(terminal.noted("runs"), ["indexer-leader", "indexer-leader", "reindex"]);
-    assert_eq!(terminal.noted("overlaps"), [""; 0]);
+    assert_eq!(terminal.lines_of("runs"), ["indexer-leader", "indexer-leader", "reindex"]);
+    assert_eq!(terminal.lines_of("overlaps"), [""; 0]);
 }

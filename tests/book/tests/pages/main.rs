@@ -1,6 +1,6 @@
 //! Tests of the manual: its links resolve, its code runs, and its reference tables are complete.
 //!
-//! With a variable in its environment, this program is lockctl or lock-compare, which the shell scripts on the pages call.
+//! If `ACTS_AS` is set, this program acts as lockctl or lock-compare, which the shell scripts on the pages call.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod book;

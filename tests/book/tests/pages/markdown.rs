@@ -35,7 +35,12 @@ pub(crate) fn pages() -> BTreeSet<String> {
     files.filter(|name| name.ends_with(".md") && name != "SUMMARY.md").collect()
 }
 
-fn parse(page: &str) -> (Vec<Code>, Vec<Table>) {
+struct Page {
+    blocks: Vec<Code>,
+    tables: Vec<Table>,
+}
+
+fn parse(page: &str) -> Page {
     let markdown = read(&format!("docs/{page}"));
     let mut blocks = Vec::new();
     let mut tables = Vec::new();
@@ -61,12 +66,12 @@ fn parse(page: &str) -> (Vec<Code>, Vec<Table>) {
             _ => {}
         }
     }
-    (blocks, tables)
+    Page { blocks, tables }
 }
 
 /// Returns the code blocks of a page, in order.
 pub(crate) fn code(page: &str) -> Vec<Code> {
-    parse(page).0
+    parse(page).blocks
 }
 
 /// Returns the text of the code blocks in one section and language.
@@ -84,6 +89,6 @@ pub(crate) fn only(page: &str, section: &str, language: &str) -> String {
 
 /// Returns the rows of the table in `section` whose first column has this header.
 pub(crate) fn table(page: &str, section: &str, header: &str) -> Vec<Vec<String>> {
-    let table = parse(page).1.into_iter().find(|table| table.section == section && table.rows[0][0] == header);
+    let table = parse(page).tables.into_iter().find(|table| table.section == section && table.rows[0][0] == header);
     table.unwrap_or_else(|| panic!("{page}, {section}: no table starts with {header:?}")).rows.split_off(1)
 }

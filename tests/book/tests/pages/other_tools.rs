@@ -8,7 +8,7 @@ use tokio::process::Command;
 use crate::markdown::{Code, code};
 use crate::terminal::{CONSUL, JAVAC, Terminal};
 
-/// A job that ends when two are at work.
+/// A job that exits once a second one has started.
 const MEETS_ANOTHER: &str = "#!/bin/sh\necho in >> inside\nuntil [ $(wc -l < inside) -gt 1 ]; do sleep 0.05; done\n";
 
 fn section(section: &str) -> Vec<Code> {
@@ -21,35 +21,35 @@ async fn terminal(code: &[Code]) -> Terminal {
     Terminal::for_code(&code.iter().map(|code| code.text.as_str()).collect::<String>()).await
 }
 
-/// Each runs its job several times, all at once, and no two jobs are at work at a time.
-async fn assert_exclude(terminal: &Terminal, code: &[Code]) {
+/// Starts each code block three times, all concurrently, and asserts that no two jobs overlap.
+async fn assert_mutual_exclusion(terminal: &Terminal, code: &[Code]) {
     let runs: Vec<_> = code.iter().cycle().take(3 * code.len()).collect();
-    let before = terminal.noted("runs").len();
+    let before = terminal.lines_of("runs").len();
     for done in join_all(runs.iter().map(|code| terminal.run(&code.language, &code.text))).await {
-        done.well();
+        done.expect_success();
     }
-    assert_eq!(terminal.noted("runs").len() - before, runs.len());
-    assert_eq!(terminal.noted("overlaps"), [""; 0]);
+    assert_eq!(terminal.lines_of("runs").len() - before, runs.len());
+    assert_eq!(terminal.lines_of("overlaps"), [""; 0]);
 }
 
-/// While the first job is at work, the second one begins too.
-async fn assert_both_work_at_once(terminal: &Terminal, first: &Code, second: &Code) {
+/// Asserts that the second job starts while the first one is running.
+async fn assert_jobs_overlap(terminal: &Terminal, first: &Code, second: &Code) {
     let _ = std::fs::remove_file(terminal.directory.path().join("inside"));
     terminal.write("reindex", MEETS_ANOTHER);
     let second = async {
-        lock_matrix::until(async || !terminal.noted("inside").is_empty()).await;
-        terminal.run(&second.language, &second.text).await.well()
+        lock_matrix::until(async || !terminal.lines_of("inside").is_empty()).await;
+        terminal.run(&second.language, &second.text).await.expect_success()
     };
-    tokio::join!(async { terminal.run(&first.language, &first.text).await.well() }, second);
+    tokio::join!(async { terminal.run(&first.language, &first.text).await.expect_success() }, second);
 }
 
 pub(crate) async fn flock_and_lockctl_do_not_exclude_each_other_unless_both_are_taken() {
     let code = section("flock");
     let [theirs, ours, both] = code.as_slice() else { panic!("{code:?}") };
     let terminal = terminal(&code).await;
-    assert_exclude(&terminal, &[theirs.clone(), both.clone()]).await;
-    assert_exclude(&terminal, &[ours.clone(), both.clone()]).await;
-    assert_both_work_at_once(&terminal, theirs, ours).await;
+    assert_mutual_exclusion(&terminal, &[theirs.clone(), both.clone()]).await;
+    assert_mutual_exclusion(&terminal, &[ours.clone(), both.clone()]).await;
+    assert_jobs_overlap(&terminal, theirs, ours).await;
 }
 
 pub(crate) async fn contention_exits_with_75_where_flock_exits_with_1() {
@@ -71,14 +71,14 @@ pub(crate) async fn consul_and_lockctl_exclude_each_other_where_both_are_taken()
     let code = section("consul lock");
     let [theirs, ours, both] = code.as_slice() else { panic!("{code:?}") };
     let terminal = terminal(&code).await;
-    assert_exclude(&terminal, &[theirs.clone(), both.clone()]).await;
-    assert_exclude(&terminal, &[ours.clone(), both.clone()]).await;
-    assert_both_work_at_once(&terminal, theirs, ours).await;
+    assert_mutual_exclusion(&terminal, &[theirs.clone(), both.clone()]).await;
+    assert_mutual_exclusion(&terminal, &[ours.clone(), both.clone()]).await;
+    assert_jobs_overlap(&terminal, theirs, ours).await;
 }
 
 pub(crate) async fn etcdctl_excludes_and_is_excluded() {
     let code = section("etcdctl lock");
-    assert_exclude(&terminal(&code).await, &code).await;
+    assert_mutual_exclusion(&terminal(&code).await, &code).await;
 }
 
 pub(crate) async fn curator_excludes_and_is_excluded() {
@@ -86,18 +86,18 @@ pub(crate) async fn curator_excludes_and_is_excluded() {
         return eprintln!("skipped: {reason}");
     }
     let code = section("Curator");
-    assert_exclude(&terminal(&code).await, &code).await;
+    assert_mutual_exclusion(&terminal(&code).await, &code).await;
 }
 
 pub(crate) async fn kazoo_excludes_and_is_excluded() {
     let code = section("kazoo");
     let mut terminal = terminal(&code).await;
     if terminal.has_python_package("kazoo", "2.10.0") {
-        assert_exclude(&terminal, &code).await;
+        assert_mutual_exclusion(&terminal, &code).await;
         // What the page warns of.
         let [mut theirs, ours] = code.try_into().unwrap();
         theirs.text = theirs.text.replace(", extra_lock_patterns=[\"-lock-\"]", "");
-        assert_both_work_at_once(&terminal, &ours, &theirs).await;
+        assert_jobs_overlap(&terminal, &ours, &theirs).await;
     }
 }
 
@@ -113,20 +113,21 @@ pub(crate) async fn redis_py_excludes_and_is_excluded() {
     let code = section("redis-py");
     let mut terminal = terminal(&code).await;
     if terminal.has_python_package("redis", "6.4.0") {
-        assert_exclude(&terminal, &code).await;
+        assert_mutual_exclusion(&terminal, &code).await;
     }
 }
 
 pub(crate) async fn clients_that_set_a_key_exclude_and_are_excluded() {
     let by_hand = section("SET NX");
     let terminal = terminal(&by_hand).await;
-    assert_exclude(&terminal, &by_hand).await;
-    let (redis, ours) = (terminal.localize("redis://localhost"), by_hand.last().unwrap());
-    let theirs = async || reindex(&redis, terminal.end(Command::new("./reindex"))).await.unwrap();
+    assert_mutual_exclusion(&terminal, &by_hand).await;
+    let redis = terminal.localize("redis://localhost");
+    let ours = by_hand.last().unwrap();
+    let theirs = async || reindex(&redis, terminal.run_command(Command::new("./reindex"))).await.unwrap();
     for _ in 0..3 {
         let (theirs, ours) = tokio::join!(theirs(), terminal.run(&ours.language, &ours.text));
-        theirs.well();
-        ours.well();
+        theirs.expect_success();
+        ours.expect_success();
     }
-    assert_eq!(terminal.noted("overlaps"), [""; 0]);
+    assert_eq!(terminal.lines_of("overlaps"), [""; 0]);
 }

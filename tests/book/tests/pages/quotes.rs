@@ -16,12 +16,15 @@ const SOURCES: &[&str] = &[
 ];
 
 pub(crate) fn is_quote(page: &str, code: &Code) -> bool {
-    code.language == "rust,ignore"
-        || code.language == "toml" && page == "internals-conformance.md"
-        || code.language == "sql" && page == "writing-a-backend.md"
+    match code.language.as_str() {
+        "rust,ignore" => true,
+        "toml" => page == "internals-conformance.md",
+        "sql" => page == "writing-a-backend.md",
+        _ => false,
+    }
 }
 
-/// The lines of a piece of code, without what all of them are indented by.
+/// Returns the lines of a piece of code, without their common indentation.
 fn lines(code: &str) -> Vec<&str> {
     let indent = |line: &str| line.len() - line.trim_start().len();
     let common = code.lines().filter(|line| !line.trim().is_empty()).map(indent).min().unwrap_or_default();

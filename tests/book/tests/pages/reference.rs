@@ -107,7 +107,7 @@ pub(crate) async fn every_exit_status_is_documented() {
     let statuses = constants.clone().chain(["2", "101", "128 + n"]).map(str::to_owned).collect();
     assert_eq!(documented("lockctl.md", "Exit statuses", "status", None), statuses);
 
-    let manual = Terminal::for_code("").await.run("sh", "lockctl man run").await.well();
+    let manual = Terminal::for_code("").await.run("sh", "lockctl man run").await.expect_success();
     for status in constants.filter(|status| *status != "0") {
         assert!(manual.contains(&format!(" {status}  ")), "the man page lacks {status}:\n{manual}");
     }

@@ -7,7 +7,8 @@ use crate::terminal::Terminal;
 pub(crate) async fn two_runs_of_the_workflow_do_not_overlap() {
     let server = Server::start(minio).await.unwrap();
     let workflow = only("s3.md", "GitHub Actions", "yaml");
-    let step = workflow.rsplit_once("- run: ").unwrap().1.trim().replace("./deploy", "/usr/local/bin/reindex");
+    let (_, last_step) = workflow.rsplit_once("- run: ").unwrap();
+    let step = last_step.trim().replace("./deploy", "/usr/local/bin/reindex");
     let (id, secret) = MINIO_KEYS;
     let script = format!(
         "export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY={secret} AWS_SESSION_TOKEN= AWS_REGION=eu-west-1\n\
@@ -15,7 +16,7 @@ pub(crate) async fn two_runs_of_the_workflow_do_not_overlap() {
         server.address()
     );
     let terminal = Terminal::for_code("").await;
-    terminal.run("sh", &script).await.well();
-    assert_eq!(terminal.noted("runs"), ["deploy", "deploy"]);
-    assert_eq!(terminal.noted("overlaps"), [""; 0]);
+    terminal.run("sh", &script).await.expect_success();
+    assert_eq!(terminal.lines_of("runs"), ["deploy", "deploy"]);
+    assert_eq!(terminal.lines_of("overlaps"), [""; 0]);
 }

@@ -37,15 +37,19 @@ pub(crate) async fn the_scripts_run() {
         let terminal = Terminal::for_code(&all).await;
         for script in &scripts {
             let done = terminal.run("sh", &script.text).await;
-            // The doctor has something to say about the etcd that Debian has.
-            let is_well = done.status == Some(0) || done.status == Some(1) && script.text.starts_with("lockctl doctor");
-            assert!(is_well && done.stderr.is_empty(), "{page}:\n{}\n{done:#?}", script.text);
+            // `doctor` warns about Debian's version of etcd.
+            let has_warning = done.status == Some(1) && script.text.starts_with("lockctl doctor");
+            assert!(
+                (done.status == Some(0) || has_warning) && done.stderr.is_empty(),
+                "{page}:\n{}\n{done:#?}",
+                script.text
+            );
         }
-        assert_eq!(terminal.noted("runs").len(), all.matches("./").count(), "{page}: not all jobs have run");
+        assert_eq!(terminal.lines_of("runs").len(), all.matches("./").count(), "{page}: not all jobs have run");
     }
 }
 
-/// The whole comparison takes minutes, so this plays a small part of it.
+/// The whole comparison takes minutes, so this runs a small part of it.
 pub(crate) async fn the_commands_of_the_comparison_run() {
     let terminal = Terminal::for_code("").await;
     std::fs::create_dir(terminal.directory.path().join("docs")).unwrap();
@@ -58,10 +62,12 @@ pub(crate) async fn the_commands_of_the_comparison_run() {
         let script = script.replace("scripts/compare run --profile", "lock-compare run --backends file --profile");
         let script = script.replace("scripts/compare run", "lock-compare run --scenarios S0 --backends file");
         // A round with the default TTL takes minutes, so the options of `explore` are only parsed.
-        let explores =
-            |line: &str| Some(format!("lock-compare explore{} --help", line.strip_prefix("scripts/compare explore")?));
-        let script = Vec::from_iter(script.lines().map(|line| explores(line).unwrap_or(line.to_owned()))).join("\n");
-        terminal.run("sh", &script).await.well();
+        let parse_only = |line: &str| match line.strip_prefix("scripts/compare explore") {
+            Some(options) => format!("lock-compare explore{options} --help"),
+            None => line.to_owned(),
+        };
+        let script = Vec::from_iter(script.lines().map(parse_only)).join("\n");
+        terminal.run("sh", &script).await.expect_success();
     }
     assert!(terminal.directory.path().join("comparison.html").is_file());
 }
@@ -75,8 +81,8 @@ pub(crate) async fn the_steps_of_the_conformance_workflow_run() {
     let variables = job["env"].as_object().unwrap().iter().map(|(name, value)| format!("export {name}={value}"));
     let script = Vec::from_iter(variables.chain(steps.map(str::to_owned))).join("\n");
     let terminal = Terminal::for_code(&script).await;
-    terminal.run("sh", &format!("{script} 1_exclusion")).await.well();
-    let report = terminal.noted("conformance.xml").concat();
+    terminal.run("sh", &format!("{script} 1_exclusion")).await.expect_success();
+    let report = terminal.lines_of("conformance.xml").concat();
     assert!(report.contains("name=\"1_exclusion::") && report.contains("failures=\"0\""), "{report}");
 }
 
@@ -85,8 +91,8 @@ pub(crate) async fn locks_that_are_held_for_too_long_are_found() {
     let search = only("operations.md", "Checking a service", "sh");
     let under_a_lock =
         |search: &str| format!("lockctl run --label nightly reindex -- sh -c '{}'", search.replace('\'', "'\\''"));
-    assert_eq!(terminal.run("sh", &under_a_lock(&search)).await.well(), "");
-    let found = terminal.run("sh", &under_a_lock(&search.replace("> 3600", ">= 0"))).await.well();
+    assert_eq!(terminal.run("sh", &under_a_lock(&search)).await.expect_success(), "");
+    let found = terminal.run("sh", &under_a_lock(&search.replace("> 3600", ">= 0"))).await.expect_success();
     assert!(found.starts_with("reindex on ") && found.ends_with(", nightly\n"), "{found}");
 }
 
@@ -99,8 +105,8 @@ pub(crate) async fn the_steps_of_a_migration_run() {
         let has_warning = done.status == Some(1) && step.starts_with("lockctl doctor");
         assert!((done.status == Some(0) || has_warning) && done.stderr.is_empty(), "{step}\n{done:#?}");
     }
-    assert!(terminal.noted("new.toml").iter().any(|line| line.starts_with("url = \"etcd://")));
-    assert_eq!(terminal.noted("runs"), ["reindex"]);
+    assert!(terminal.lines_of("new.toml").iter().any(|line| line.starts_with("url = \"etcd://")));
+    assert_eq!(terminal.lines_of("runs"), ["reindex"]);
 }
 
 pub(crate) async fn fencing_tokens_go_on_rising_after_a_move() {
@@ -110,11 +116,11 @@ pub(crate) async fn fencing_tokens_go_on_rising_after_a_move() {
     let terminal = Terminal::for_code(step).await;
     let token = async |options: &str| -> u64 {
         let script = format!("lockctl run {options} reindex -- sh -c 'echo $LOCK_TOKEN'");
-        terminal.run("sh", &script).await.well().trim().parse().unwrap()
+        terminal.run("sh", &script).await.expect_success().trim().parse().unwrap()
     };
     let old = token("--url redis://localhost").await;
-    let told = terminal.run("sh", step).await.well();
-    let offset = told.lines().last().unwrap();
+    let output = terminal.run("sh", step).await.expect_success();
+    let offset = output.lines().last().unwrap();
     let (shown, _) = settings.split_once("token_offset").unwrap();
     terminal.write("locks.toml", &terminal.localize(&format!("{shown}token_offset = {offset}")));
     assert!(token("--config locks.toml").await > old);
@@ -122,10 +128,10 @@ pub(crate) async fn fencing_tokens_go_on_rising_after_a_move() {
 
 pub(crate) async fn a_lock_is_taken_away_from_the_holder_that_was_seen() {
     let terminal = Terminal::for_code("").await;
-    let taking = only("operations.md", "Force-releasing a lock", "sh");
+    let force_release = only("operations.md", "Force-releasing a lock", "sh");
     let holder = |token: &str| {
-        let taking = taking.replace("4711", token);
-        terminal.write("take", &format!("#!/bin/bash -eu\n{taking}echo still here\n"));
+        let force_release = force_release.replace("4711", token);
+        terminal.write("take", &format!("#!/bin/bash -eu\n{force_release}echo still here\n"));
         terminal.run("sh", "lockctl run --label nightly reindex -- ./take")
     };
     let spared = holder("4711").await;

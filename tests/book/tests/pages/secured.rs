@@ -56,16 +56,16 @@ async fn start_redis(kind: Kind, hosts: &'static str) -> Terminal {
 async fn create_redis_user(terminal: &Terminal, servers: &[SocketAddr]) {
     for port in servers.iter().map(SocketAddr::port) {
         let grant = only("redis.md", PERMISSIONS, "sh").replace("redis-cli", &format!("redis-cli -p {port}"));
-        assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
+        assert_eq!(terminal.run("sh", &grant).await.expect_success(), "OK\n");
     }
 }
 
 /// Runs the example of `page`, which has to work with the right password and fail with a wrong one.
 async fn assert_example_works(terminal: &Terminal, page: &str) {
     let example = blocks(page, CONNECT, "sh").remove(0);
-    let runs = terminal.noted("runs").len();
-    terminal.run("sh", &example).await.well();
-    assert_eq!(terminal.noted("runs").len(), runs + 1);
+    let runs = terminal.lines_of("runs").len();
+    terminal.run("sh", &example).await.expect_success();
+    assert_eq!(terminal.lines_of("runs").len(), runs + 1);
 
     let export = example.lines().next().unwrap();
     let done = terminal.run("sh", &format!("{export}\n{OTHER_OPERATIONS}")).await;
@@ -85,8 +85,8 @@ pub(crate) async fn the_redis_examples_work_with_tls_and_the_documented_acl() {
     locks.lock("reindex").run(|_lease| async {}).await.unwrap();
 
     terminal.write("locks.toml", &terminal.localize(&only("configuration.md", "Fields", "toml")));
-    terminal.run("sh", &only("configuration.md", "Fields", "sh")).await.well();
-    assert_eq!(terminal.noted("runs"), ["reindex"]);
+    terminal.run("sh", &only("configuration.md", "Fields", "sh")).await.expect_success();
+    assert_eq!(terminal.lines_of("runs"), ["reindex"]);
 
     assert_example_works(&terminal, "redis.md").await;
 }
@@ -95,21 +95,22 @@ pub(crate) async fn the_sentinel_example_works_with_the_documented_acls() {
     let terminal = terminal().await;
     let group = SentinelGroup::start(Duration::from_secs(600), |setup, _| setup).await.unwrap();
     let addresses = Vec::from_iter(group.servers().iter().map(Server::address));
-    create_redis_user(&terminal, &addresses[..3]).await;
-    for sentinel in &addresses[3..] {
+    let (data_servers, sentinels) = addresses.split_at(3);
+    create_redis_user(&terminal, data_servers).await;
+    for sentinel in sentinels {
         let grant = only("redis-sentinel.md", PERMISSIONS, "sh").replace("26379", &sentinel.port().to_string());
-        assert_eq!(terminal.run("sh", &grant).await.well(), "OK\n");
+        assert_eq!(terminal.run("sh", &grant).await.expect_success(), "OK\n");
     }
     let example = only("redis-sentinel.md", "Connect through Sentinel", "sh")
-        .replace("s1,s2,s3", &format!("app@{},{},{}", addresses[3], addresses[4], addresses[5]))
+        .replace("s1,s2,s3", &format!("app@{},{},{}", sentinels[0], sentinels[1], sentinels[2]))
         .replace('?', "?sentinel_username=watcher&password_file=/run/secrets/redis&");
-    terminal.run("sh", &example).await.well();
-    assert_eq!(terminal.noted("runs"), ["reindex"]);
+    terminal.run("sh", &example).await.expect_success();
+    assert_eq!(terminal.lines_of("runs"), ["reindex"]);
 
     let done = terminal.run("sh", &format!("{}\nlockctl doctor", example.lines().next().unwrap())).await;
     let warnings = done.stdout.lines().filter_map(|line| line.strip_prefix("warning")?.split_whitespace().next());
     assert_eq!(Vec::from_iter(warnings), ["failover", "replicas"], "{done:#?}");
-    assert!(done.stdout.contains(&format!("replica {}", addresses[1])), "{done:#?}");
+    assert!(done.stdout.contains(&format!("replica {}", data_servers[1])), "{done:#?}");
 }
 
 pub(crate) async fn the_cluster_example_works_with_the_documented_acls() {
@@ -118,16 +119,16 @@ pub(crate) async fn the_cluster_example_works_with_the_documented_acls() {
     let grants = ["redis.md", "redis-cluster.md"].map(|page| only(page, PERMISSIONS, "sh")).join("\n");
     for node in cluster.servers() {
         let grants = grants.replace("redis-cli", &format!("redis-cli -p {}", node.address().port()));
-        assert_eq!(terminal.run("sh", &grants).await.well(), "OK\nOK\n");
+        assert_eq!(terminal.run("sh", &grants).await.expect_success(), "OK\nOK\n");
     }
     let example = only("redis-cluster.md", "Connect to a cluster", "sh")
         .replace("n1,n2,n3", &format!("app@{}", cluster.servers()[0].address()))
         .replace('?', "?password_file=/run/secrets/redis&");
-    terminal.run("sh", &example).await.well();
-    assert_eq!(terminal.noted("runs"), ["reindex"]);
+    terminal.run("sh", &example).await.expect_success();
+    assert_eq!(terminal.lines_of("runs"), ["reindex"]);
 
     let checks = format!("{}\nlockctl list && lockctl doctor", example.lines().next().unwrap());
-    let report = terminal.run("sh", &checks).await.well();
+    let report = terminal.run("sh", &checks).await.expect_success();
     assert!(report.contains("all 3 primaries") && report.contains("no slot is migrating"), "{report}");
 }
 
@@ -144,7 +145,7 @@ pub(crate) async fn the_etcd_example_works_with_tls_and_the_documented_role() {
     // doctor warns about the version that Debian has.
     terminal.substitute("lockctl doctor", "lockctl doctor || [ $? = 1 ]");
     let [grant, enable] = blocks("etcd.md", PERMISSIONS, "sh").try_into().unwrap();
-    terminal.run("sh", &(enable + &grant)).await.well();
+    terminal.run("sh", &(enable + &grant)).await.expect_success();
     assert_example_works(&terminal, "etcd.md").await;
 }
 
@@ -171,18 +172,18 @@ pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
     terminal.substitute("$ADMIN_URL", format!("postgres://postgres@{address}/shop"));
     let upgrade = only("compatibility.md", UPGRADE, "sh");
     let [create, grant] = blocks("postgres.md", PERMISSIONS, "sh").try_into().unwrap();
-    terminal.run("sh", &(create + &grant)).await.well();
+    terminal.run("sh", &(create + &grant)).await.expect_success();
     terminal
         .run("sh", "lockctl run a --once-per 1h --url postgres://reports:word@db.example.com/shop true")
         .await
-        .well();
+        .expect_success();
     let downgrade = "DROP TABLE fencelock.lock_watermarks; \
                      DROP PROCEDURE fencelock.lock_write_watermark_v1, fencelock.lock_execute_v2";
     let upgrade = upgrade.replace("-- Second procedure", "-- Watermarks") + &upgrade;
     let check = "psql \"$ADMIN_URL\" -c \"SELECT 'fencelock.lock_execute_v2'::regproc\"";
-    terminal.run("sh", &format!("psql \"$ADMIN_URL\" -c '{downgrade}'\n{upgrade}\n{check}")).await.well();
+    terminal.run("sh", &format!("psql \"$ADMIN_URL\" -c '{downgrade}'\n{upgrade}\n{check}")).await.expect_success();
     let url = "postgres://app@db.example.com/shop?password_file=/run/secrets/postgres";
-    terminal.run("sh", &format!("lockctl run a --once-per 1h --url '{url}' true")).await.well();
+    terminal.run("sh", &format!("lockctl run a --once-per 1h --url '{url}' true")).await.expect_success();
     assert_example_works(&terminal, "postgres.md").await;
 }
 
@@ -193,5 +194,5 @@ pub(crate) async fn the_printed_mysql_schema_is_enough_for_doctor() {
     terminal.substitute("db.example.com", deployment.access.hosts());
     let socket = server.directory().join("mysql.sock");
     terminal.substitute("| mysql", format!("| mariadb --no-defaults -uroot -S {}", socket.display()));
-    terminal.run("sh", &only("mysql.md", PERMISSIONS, "sh")).await.well();
+    terminal.run("sh", &only("mysql.md", PERMISSIONS, "sh")).await.expect_success();
 }

@@ -1,4 +1,4 @@
-//! Where a reader of the book types what is on its pages.
+//! Runs the code of the manual's pages as a reader would, in a temporary directory with test services.
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::symlink;
@@ -12,15 +12,15 @@ use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// The variable that makes this program another one.
+/// The variable that makes this program act as lockctl or lock-compare.
 pub(crate) const ACTS_AS: &str = "BOOK_TEST_ACTS_AS";
 
 /// Longer than any script takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) const CONSUL: Program = Program { name: "consul", package: "consul" };
 
-/// What runs a single file of Java. The library of Curator is another package.
+/// The JDK, which runs a single Java file. Curator is in a separate package.
 pub(crate) const JAVAC: Program = Program { name: "javac", package: "default-jdk-headless libcurator-recipes-java" };
 
 const JARS: [&str; 8] = [
@@ -34,7 +34,7 @@ const JARS: [&str; 8] = [
     "zookeeper-jute",
 ];
 
-/// What an editor adds by itself.
+/// The imports and the start of the class, which the manual's Java example omits.
 const JAVA_START: &str = "\
 import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
@@ -44,7 +44,7 @@ class Reindex {
     public static void main(String[] arguments) throws Exception {
 ";
 
-/// Every job of the book. It notes that it has run, under which lock, and whether another one was at work.
+/// Stands in for every job of the manual. It logs its lock to `runs`, and a concurrent job to `overlaps`.
 const JOB: &str = r#"#!/bin/sh
 mkdir busy 2>/dev/null || echo "$0 was not alone" >> overlaps
 sleep 0.2
@@ -55,14 +55,14 @@ echo "${LOCK_NAME:-no lock}" >> runs
 /// A directory with the jobs of the book, and the services that its code names.
 pub(crate) struct Terminal {
     pub(crate) directory: TempDir,
-    /// What is written on the pages, and where it is in truth.
-    places: Vec<(&'static str, String)>,
+    /// Each address or path on the pages, and its replacement in the test.
+    substitutions: Vec<(&'static str, String)>,
     env: Vec<(&'static str, String)>,
     deployments: Vec<Deployment>,
     consul: Option<Server>,
 }
 
-/// What has become of a script.
+/// The exit status and the output of a script.
 #[derive(Debug)]
 pub(crate) struct Done {
     pub(crate) status: Option<i32>,
@@ -71,7 +71,7 @@ pub(crate) struct Done {
 }
 
 impl Terminal {
-    /// One in which this code can run.
+    /// Returns a terminal with the services that `code` needs.
     pub(crate) async fn for_code(code: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
@@ -82,7 +82,7 @@ impl Terminal {
                 ("PATH", format!("{}:{}", path.join("bin").display(), std::env::var("PATH").unwrap())),
             ],
             directory,
-            places: vec![("/usr/local/bin/", String::new())],
+            substitutions: vec![("/usr/local/bin/", String::new())],
             deployments: Vec::new(),
             consul: None,
         };
@@ -99,26 +99,26 @@ impl Terminal {
             symlink(&job, terminal.directory.path().join(name)).unwrap();
         }
         if code.contains("redis") {
-            let at = terminal.start(Kind::Redis, Options::default()).await.addresses()[0];
-            terminal.places.push(("redis://localhost", format!("redis://{at}")));
-            terminal.places.push(("redis-cli ", format!("redis-cli -p {} ", at.port())));
+            let address = terminal.start(Kind::Redis, Options::default()).await.addresses()[0];
+            terminal.substitutions.push(("redis://localhost", format!("redis://{address}")));
+            terminal.substitutions.push(("redis-cli ", format!("redis-cli -p {} ", address.port())));
         }
         if code.contains("etcd") {
             // Without compaction, doctor prints a warning.
             let options = Options { settings: &["--auto-compaction-retention=1"], ..Options::default() };
-            let at = terminal.start(Kind::Etcd, options).await.addresses()[0];
-            terminal.places.push(("etcd://localhost", format!("etcd://{at}")));
-            terminal.env.extend([("ETCDCTL_API", "3".to_owned()), ("ETCDCTL_ENDPOINTS", at.to_string())]);
+            let address = terminal.start(Kind::Etcd, options).await.addresses()[0];
+            terminal.substitutions.push(("etcd://localhost", format!("etcd://{address}")));
+            terminal.env.extend([("ETCDCTL_API", "3".to_owned()), ("ETCDCTL_ENDPOINTS", address.to_string())]);
         }
         if code.contains("zookeeper") {
-            let at = terminal.start(Kind::ZooKeeper, Options::default()).await.addresses()[0];
-            terminal.places.push(("zookeeper://localhost", format!("zookeeper://{at}")));
-            terminal.places.push(("localhost:2181", at.to_string()));
+            let address = terminal.start(Kind::ZooKeeper, Options::default()).await.addresses()[0];
+            terminal.substitutions.push(("zookeeper://localhost", format!("zookeeper://{address}")));
+            terminal.substitutions.push(("localhost:2181", address.to_string()));
         }
         if code.contains("consul") {
             let [server] = Server::start_together(consul).await.unwrap();
-            let at = terminal.consul.insert(server).address();
-            terminal.env.push(("CONSUL_HTTP_ADDR", at.to_string()));
+            let address = terminal.consul.insert(server).address();
+            terminal.env.push(("CONSUL_HTTP_ADDR", address.to_string()));
         }
         terminal
     }
@@ -132,18 +132,22 @@ impl Terminal {
 
     /// Replaces an address or a path of the pages in all code that runs here.
     pub(crate) fn substitute(&mut self, written: &'static str, real: impl Into<String>) {
-        self.places.push((written, real.into()));
+        self.substitutions.push((written, real.into()));
     }
 
     /// Applies the substitutions.
     pub(crate) fn localize(&self, code: &str) -> String {
-        self.places.iter().fold(code.to_owned(), |code, (written, real)| code.replace(written, real))
+        let mut code = code.to_owned();
+        for (written, real) in &self.substitutions {
+            code = code.replace(written, real);
+        }
+        code
     }
 
     /// Writes a program.
     ///
-    /// Another process does it. The system starts no program that anybody has open for writing, and whatever this process has open, the
-    /// programs that other tests start have for a moment too.
+    /// A separate process writes the file. A file cannot be executed while any process has it open for writing, and the
+    /// programs that other tests start briefly inherit this process's open files.
     pub(crate) fn write(&self, name: &str, text: &str) -> PathBuf {
         let file = self.directory.path().join(name);
         let mut install = std::process::Command::new("install");
@@ -178,19 +182,19 @@ impl Terminal {
         };
         // Some scripts have a parameter, such as a version.
         command.arg("1.4").current_dir(self.directory.path()).envs(self.env.iter().map(|(name, value)| (name, value)));
-        self.end(command).await
+        self.run_command(command).await
     }
 
     /// Runs a program to its end.
-    pub(crate) async fn end(&self, mut command: Command) -> Done {
+    pub(crate) async fn run_command(&self, mut command: Command) -> Done {
         command.current_dir(self.directory.path()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command.kill_on_drop(true).spawn().unwrap();
-        let output = timeout(PATIENCE, child.wait_with_output()).await.expect("it ends").unwrap();
+        let output = timeout(SCRIPT_TIMEOUT, child.wait_with_output()).await.expect("it ends").unwrap();
         let [stdout, stderr] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
         Done { status: output.status.code(), stdout, stderr }
     }
 
-    /// Lets Python find a package. False if a test has to be left out because there is none.
+    /// Makes a package available to Python. Returns false if it is missing, and the test has to be skipped.
     pub(crate) fn has_python_package(&mut self, package: &str, version: &str) -> bool {
         match python_package(package, version, env!("CARGO_TARGET_TMPDIR")) {
             Ok(place) => self.env.push(("PYTHONPATH", place.display().to_string())),
@@ -204,16 +208,16 @@ impl Terminal {
         true
     }
 
-    /// The lines that the jobs have left in a file.
-    pub(crate) fn noted(&self, file: &str) -> Vec<String> {
+    /// Returns the lines that the jobs have written to `file`.
+    pub(crate) fn lines_of(&self, file: &str) -> Vec<String> {
         fs::read_to_string(self.directory.path().join(file)).unwrap_or_default().lines().map(str::to_owned).collect()
     }
 }
 
 impl Done {
-    /// All went well. Returns what it printed.
+    /// Asserts that the script succeeded, and returns its standard output.
     #[track_caller]
-    pub(crate) fn well(self) -> String {
+    pub(crate) fn expect_success(self) -> String {
         assert_eq!(self.status, Some(0), "{self:#?}");
         self.stdout
     }

@@ -23,7 +23,7 @@ pub(crate) async fn a_database_refuses_late_writes() {
         || -> String { database.query_one("SELECT status FROM orders WHERE id = 4711", [], |row| row.get(0)).unwrap() };
 
     assert_eq!(read(old).as_deref(), Some("new"));
-    // Why the new holder shows its token before it reads: without that the old one could still write.
+    // The new holder's read stores its token. Otherwise the old holder could still write.
     assert_eq!(read(new).as_deref(), Some("new"));
     assert_eq!((run(&write, old), status().as_str()), (0, "new"));
     assert_eq!((run(&write, new), status().as_str()), (1, "paid"));

@@ -37,7 +37,8 @@ pub(crate) async fn a_node_refuses_late_writes() {
 
     assert!(replace(&zookeeper, "/order", old, |old| format!("{old}, 1")).await.unwrap());
     // The old holder writes between the new one's read and its write. The new one reads again.
-    let (was_late, other) = (AtomicBool::new(false), zookeeper.clone());
+    let was_late = AtomicBool::new(false);
+    let other = zookeeper.clone();
     let late = || {
         if !was_late.swap(true, Ordering::Relaxed) {
             let late = replace(&other, "/order", old, |old| format!("{old}, late"));
