@@ -10,7 +10,7 @@ pub(crate) enum Flaw {
     KindIgnored,
     /// Reuses a result for 50 ms, or until its own next write.
     ReadCache,
-    /// Reads it after the response.
+    /// Reads the client's clock after the response.
     ClientClock,
     ClientClockBeforeRequest,
     ClientClockIfMissing,
@@ -22,12 +22,12 @@ pub(crate) enum Flaw {
     VersionIgnoresNonce,
     CheckThenCreate,
     CheckThenReplace,
-    /// They count the writes since the creation.
+    /// Revisions count the writes since the record's creation.
     RevisionsRestart,
     UnloggedTable,
     DeleteIgnoresVersion,
     CheckThenDelete,
-    /// They count the writes since the creation.
+    /// Versions count the writes since the record's creation.
     VersionsRestart,
     FirstPageOnly,
     /// A backslash escapes the next character, as in `LIKE`.
@@ -42,9 +42,9 @@ pub(crate) enum Flaw {
     OutageIsMissing,
     OutageIsEmptyListing,
     OutageIsConflict,
-    /// Once and immediately, if the server accepts a connection.
+    /// Resends a failed write once and immediately, if the server accepts a connection.
     ResendsWrites,
-    /// The next read gets it.
+    /// The next read gets the response to a dropped one.
     KeepsDroppedResponse,
     /// Its reads queue for one connection, without a timeout.
     WaitsForDeadConnection,

@@ -65,7 +65,9 @@ impl FlawedStore {
 
     async fn cached_read(&self, key: &Key) -> Result<Snapshot<String>> {
         let cached = self.cache.lock().unwrap().get(key).cloned();
-        if let Some((_, snapshot)) = cached.filter(|(read_at, _)| read_at.elapsed() < CACHE_TIME) {
+        if let Some((read_at, snapshot)) = cached
+            && read_at.elapsed() < CACHE_TIME
+        {
             return Ok(snapshot);
         }
         let snapshot = self.table.read(key).await?;
@@ -84,7 +86,13 @@ impl FlawedStore {
         let connection = Arc::clone(&self.connection).lock_owned().await;
         let table = Arc::clone(&self.table);
         let key = key.clone();
-        tokio::spawn(async move { (table.read(&key).await, connection).0 }).await.unwrap()
+        // The task keeps the connection until the read returns, even if the caller drops the call.
+        let read = tokio::spawn(async move {
+            let result = table.read(&key).await;
+            drop(connection);
+            result
+        });
+        read.await.unwrap()
     }
 
     async fn overwrite(&self, key: &Key, record: &Record) -> Result<Option<Stored<String>>> {
@@ -128,7 +136,7 @@ impl FlawedStore {
 
     fn numbered(&self, stored: Stored<String>) -> Stored<String> {
         let revision = self.generation(Some(&stored.version));
-        stored.with_revision((self.flaw == Flaw::RevisionsRestart).then_some(revision))
+        stored.with_revision(if self.flaw == Flaw::RevisionsRestart { Some(revision) } else { None })
     }
 }
 
@@ -193,7 +201,8 @@ impl Store for FlawedStore {
             Flaw::ListsOnlyHeldLocks => records.retain(|it| it.record.as_ref().is_ok_and(|it| !it.holders.is_empty())),
             Flaw::FirstPageOnly => records.truncate(1000),
             Flaw::ListsBothKinds if kind == Kind::Lock => {
-                records.extend(self.table.list(Kind::Watermark, prefix).await?.1)
+                let (_, watermarks) = self.table.list(Kind::Watermark, prefix).await?;
+                records.extend(watermarks);
             }
             _ => {}
         }
