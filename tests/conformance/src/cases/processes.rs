@@ -82,7 +82,8 @@ async fn acquire_after_expiry(t: &Trial, died_at: BootTime, next: &mut Contender
 async fn a_process_killed_at_any_moment_of_an_acquire_blocks_nobody(t: &Trial) {
     let seed = Seed::from_environment("processes::a_process_killed_at_any_moment_of_an_acquire_blocks_nobody");
     let killed = (0..4).map(|number| {
-        let (t, mut rng) = (t.clone(), seed.rng(number));
+        let t = t.clone();
+        let mut rng = seed.rng(number);
         tokio::spawn(async move {
             let name = t.name_with(format_args!("/{number}"));
             let last = Arc::new(Mutex::new(None));

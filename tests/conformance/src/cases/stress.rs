@@ -32,16 +32,25 @@ cases! { "stress":
 /// The relevant threads are scheduled at least this often at a time scale of 1.
 const MAX_SCHEDULING_DELAY: Duration = Duration::from_secs(3);
 
+/// The kinds of claims that a workload makes.
+#[derive(Clone, Copy, PartialEq)]
+enum Claims {
+    Exclusive,
+    /// Both readers and writers.
+    Mixed,
+}
+
 /// 100 tasks of four clients contend for four locks.
 async fn the_history_of_a_crowd_is_sound(t: &Trial) {
-    run_tasks(t, Seed::from_environment("stress::the_history_of_a_crowd_is_sound"), 100, false).await;
+    run_tasks(t, Seed::from_environment("stress::the_history_of_a_crowd_is_sound"), 100, Claims::Exclusive).await;
 }
 
 async fn the_history_of_readers_and_writers_is_sound(t: &Trial) {
-    run_tasks(t, Seed::from_environment("stress::the_history_of_readers_and_writers_is_sound"), 40, true).await;
+    run_tasks(t, Seed::from_environment("stress::the_history_of_readers_and_writers_is_sound"), 40, Claims::Mixed)
+        .await;
 }
 
-async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, has_readers: bool) {
+async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, claims: Claims) {
     const ROUNDS: usize = 12;
     // On paused time the clients run on this thread, so this makes the whole run repeatable.
     let _seeded = seed.seed_thread();
@@ -49,7 +58,7 @@ async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, has_readers: bool) {
     let names = ["/a", "/b", "/c", "/d"].map(|suffix| t.name_with(suffix)).to_vec();
     let workload = StressWorkload {
         tasks,
-        has_readers,
+        has_readers: claims == Claims::Mixed,
         rounds: Some(ROUNDS),
         hold: Duration::from_millis(3),
         ttl: t.steady_ttl(),
@@ -80,19 +89,24 @@ async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, has_readers: bool) {
 /// Eight processes with four tasks each contend for three locks, while holders are repeatedly paused or killed.
 async fn the_history_of_processes_that_are_stopped_and_killed_is_sound(t: &Trial) {
     let seed = Seed::from_environment("stress::the_history_of_processes_that_are_stopped_and_killed_is_sound");
-    run_processes(t, seed, PROCESSES, FAULTS, false).await;
+    run_processes(t, seed, PROCESSES, FAULTS, Claims::Exclusive).await;
 }
 
 /// The same with readers and writers, at half the size. The process that is paused or killed is always a reader.
 async fn the_history_of_paused_and_killed_readers_is_sound(t: &Trial) {
     let seed = Seed::from_environment("stress::the_history_of_paused_and_killed_readers_is_sound");
-    run_processes(t, seed, PROCESSES / 2, FAULTS / 2, true).await;
+    run_processes(t, seed, PROCESSES / 2, FAULTS / 2, Claims::Mixed).await;
 }
 
-async fn run_processes(t: &Trial, seed: Seed, processes: usize, faults: usize, has_readers: bool) {
+async fn run_processes(t: &Trial, seed: Seed, processes: usize, faults: usize, claims: Claims) {
     let names = ["/a", "/b", "/c"].map(|suffix| t.name_with(suffix)).to_vec();
-    let workload =
-        StressWorkload { tasks: 4, has_readers, ttl: t.ttl(), hold: t.ttl() / 8, ..base_workload(t, seed, &names) };
+    let workload = StressWorkload {
+        tasks: 4,
+        has_readers: claims == Claims::Mixed,
+        ttl: t.ttl(),
+        hold: t.ttl() / 8,
+        ..base_workload(t, seed, &names)
+    };
     let prober = t.start_prober(&names);
     let mut pool = ProcessPool::new(t, workload);
     let mut rng = seed.rng(usize::MAX);
@@ -104,7 +118,8 @@ async fn run_processes(t: &Trial, seed: Seed, processes: usize, faults: usize, h
     }
     let last_fault = t.clock().now();
     let failures = pool.finish().await;
-    let (ttl, Limits { lives, late }) = (pool.workload.ttl, limits(t, pool.workload.ttl, Duration::ZERO));
+    let ttl = pool.workload.ttl;
+    let Limits { lives, late } = limits(t, ttl, Duration::ZERO);
     // Wait until the claims of the killed processes have expired.
     t.clock().sleep_until(last_fault + late + lives).await;
     check_history(t, pool.lines, prober.finish(t).await, ttl, seed);
@@ -145,7 +160,8 @@ impl<'a> ProcessPool<'a> {
 
     fn start_process(&mut self) {
         self.started += 1;
-        let (number, sender) = (self.started, self.sender.clone());
+        let number = self.started;
+        let sender = self.sender.clone();
         // The receiver lives as long as the processes.
         let mut process = self.t.recorded_process(move |line| _ = sender.send(line));
         let workload = StressWorkload { first_task: number as usize * self.workload.tasks, ..self.workload.clone() };
@@ -197,10 +213,15 @@ impl<'a> ProcessPool<'a> {
 
     /// Returns whether `event` is a grant, and a reader's if the workload has readers.
     fn is_victim(&self, event: &Event) -> bool {
-        let is_request =
-            |line: &Line| matches!(line, Line::Event(it) if (it.op, it.what) == (event.op, What::AsksShared));
-        matches!(event.what, What::Granted { .. })
-            && (!self.workload.has_readers || self.lines.iter().rev().any(is_request))
+        if !matches!(event.what, What::Granted { .. }) {
+            return false;
+        }
+        if !self.workload.has_readers {
+            return true;
+        }
+        let is_shared_request =
+            |line: &Line| matches!(line, Line::Event(it) if it.op == event.op && it.what == What::AsksShared);
+        self.lines.iter().rev().any(is_shared_request)
     }
 
     /// Fails the case because no lock was granted, and shows the end of the history.

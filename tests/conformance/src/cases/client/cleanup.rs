@@ -147,8 +147,10 @@ async fn closing_gives_back_what_is_held(t: &Trial) {
 
 /// Closing a client fails its waiters with `Closed`, not `Timeout`. The waiters of other clients keep waiting.
 async fn closing_ends_what_waits(t: &Trial) {
-    let (client, guard) = (t.client(), t.lock().acquires().await);
-    let (lock, other) = (t.lock_of(&client), t.lock());
+    let client = t.client();
+    let guard = t.lock().acquires().await;
+    let lock = t.lock_of(&client);
+    let other = t.lock();
     let waiting = [lock.clone(), lock].map(|lock| tokio::spawn(async move { lock.acquire().await }));
     let other_waiter = tokio::spawn(async move { other.acquires().await });
     sleep(t.ttl() / 4).await;

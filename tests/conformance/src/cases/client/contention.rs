@@ -27,7 +27,8 @@ async fn tasks_that_share_a_lock_exclude_each_other(t: &Trial) {
     let lock = t.lock().wait(t.wait_limit() * 4);
     let counter = Arc::new(AtomicU32::new(0));
     let tasks = (0..50).map(|_| {
-        let (lock, counter) = (lock.clone(), Arc::clone(&counter));
+        let lock = lock.clone();
+        let counter = Arc::clone(&counter);
         tokio::spawn(async move {
             let guard = lock.acquires().await;
             let before = counter.load(Ordering::Relaxed);

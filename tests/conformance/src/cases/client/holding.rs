@@ -24,7 +24,8 @@ cases! { "client_holding":
 
 async fn a_lock_is_held_over_several_ttls(t: &Trial) {
     let ttl = t.steady_ttl();
-    let (guard, rival) = (t.lock().ttl(ttl).acquires().await, t.lock());
+    let guard = t.lock().ttl(ttl).acquires().await;
+    let rival = t.lock();
     let token = guard.token();
     for _ in 0..12 {
         sleep(ttl / 4).await;
@@ -37,7 +38,9 @@ async fn a_lock_is_held_over_several_ttls(t: &Trial) {
 
 /// Field case A39: the application's only thread blocks for two TTLs, while the client's dedicated thread extends.
 async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
-    let (lock, rival, ttl) = (t.lock().ttl(t.steady_ttl()), t.lock(), t.steady_ttl());
+    let lock = t.lock().ttl(t.steady_ttl());
+    let rival = t.lock();
+    let ttl = t.steady_ttl();
     let first_expiry = t.valid_until(t.clock().now(), ttl);
     let application = std::thread::spawn(move || {
         let runtime = Builder::new_current_thread().enable_all().build();
@@ -55,16 +58,16 @@ async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
         sleep(ttl / 10).await;
     }
     let may_have_expired = t.clock().now() >= first_expiry;
-    match application.join() {
-        Ok(Ok(guard)) if rival_guard.is_some() => {
+    let acquired = application.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    match acquired {
+        Ok(guard) if rival_guard.is_some() => {
             guard.still_holds();
             bail!("two concurrent holders: {guard:?} and {rival_guard:?}")
         }
-        Ok(Ok(_)) => {}
+        Ok(_) => {}
         // The grant that this case saw expired before its response reached the application.
-        Ok(Err(error)) if rival_guard.is_some() && may_have_expired => too_slow(error),
-        Ok(Err(error)) => bail!("the application was not granted the lock: {error}"),
-        Err(panic) => std::panic::resume_unwind(panic),
+        Err(error) if rival_guard.is_some() && may_have_expired => too_slow(error),
+        Err(error) => bail!("the application was not granted the lock: {error}"),
     }
 }
 
@@ -77,9 +80,11 @@ fn block_for(time: Duration) {
 /// The holder is notified at its deadline: not earlier, and not after another client can be granted the lock.
 async fn a_lock_that_is_not_extended_is_lost_in_time(t: &Trial) {
     let guard = t.lock().ttl(t.ttl()).auto_extend(false).acquires().await;
-    let (rival, deadline) = (t.lock(), guard.lease().deadline());
+    let rival = t.lock();
+    let deadline = guard.lease().deadline();
     let notification = tokio::spawn({
-        let (lost, clock) = (guard.lost(), t.clock().clone());
+        let lost = guard.lost();
+        let clock = t.clock().clone();
         async move { (lost.await, clock.now()) }
     });
     let successor = rival.acquires().await;
@@ -95,7 +100,8 @@ async fn a_lock_that_is_not_extended_is_lost_in_time(t: &Trial) {
 
 /// Field cases A5 and A35: the holder detects a force-release by a notification, or else by its next extension.
 async fn a_holder_learns_that_its_lock_was_taken_away(t: &Trial) {
-    let (guard, operator) = (t.lock().ttl(t.steady_ttl()).acquires().await, t.lock());
+    let guard = t.lock().ttl(t.steady_ttl()).acquires().await;
+    let operator = t.lock();
     ensure!(guard.is_held(), "{guard:?} is not held");
     let release = operator.force_release(Some(guard.token())).await.succeeds();
     if release != Release::Released {
@@ -112,7 +118,8 @@ async fn a_holder_learns_that_its_lock_was_taken_away(t: &Trial) {
     guard.extend_reports_lost().await;
     guard.release_reports_not_held().await;
     ensure!(guard.state() == LeaseState::Lost, "a lost lock changed state to {:?}", guard.state());
-    let (token, next) = (guard.token(), successor.token());
+    let token = guard.token();
+    let next = successor.token();
     ensure!(next > token, "token {next} is not higher than the previous token {token}");
     sleep(t.ttl()).await;
     ensure!(successor.is_held(), "the successor also lost the lock: {successor:?}");
@@ -120,9 +127,11 @@ async fn a_holder_learns_that_its_lock_was_taken_away(t: &Trial) {
 
 /// Field case A10: one guard is extended in quick succession, then at intervals, and is finally left to expire.
 async fn extending_does_not_add_up(t: &Trial) {
-    let (lock, rival) = (t.lock().ttl(t.steady_ttl()).auto_extend(false), t.lock());
+    let lock = t.lock().ttl(t.steady_ttl()).auto_extend(false);
+    let rival = t.lock();
     let guard = lock.acquires().await;
-    let (token, granted) = (guard.token(), guard.ttl());
+    let token = guard.token();
+    let granted = guard.ttl();
     for _ in 0..10 {
         let before = guard.lease().deadline();
         guard.extends_to(guard.ttl()).await;
@@ -173,7 +182,8 @@ async fn a_body_does_not_run_without_the_lock(t: &Trial) {
 
 /// `min_hold` limits a scheduled job to one run per tick, even if the hosts' clocks differ.
 async fn a_lock_is_kept_for_its_min_hold(t: &Trial) {
-    let (min, begin) = (t.steady_ttl(), t.clock().now());
+    let min = t.steady_ttl();
+    let begin = t.clock().now();
     drop(t.lock().ttl(t.double_ttl()).min_hold(min).acquires().await);
     t.lock().acquires_and_releases().await;
     let held_for = t.clock().now().since(begin);

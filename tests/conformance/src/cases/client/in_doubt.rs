@@ -38,14 +38,22 @@ async fn an_acquire_whose_answer_was_lost_finds_its_own_lock(t: &Trial) {
 /// Field cases A1 and A2: the client releases a failed acquire, even one that arrives late, without affecting others.
 async fn an_acquire_that_ends_without_an_answer_leaves_nothing(t: &Trial) {
     tokio::join!(
-        ensure_failed_acquire_is_released(t, Network::RepliesLost, false),
-        ensure_failed_acquire_is_released(t, Network::RepliesLost, true),
-        ensure_failed_acquire_is_released(t, Network::Silent, false),
-        ensure_failed_acquire_is_released(t, Network::Silent, true),
+        ensure_failed_acquire_is_released(t, Network::RepliesLost, Ending::Timeout),
+        ensure_failed_acquire_is_released(t, Network::RepliesLost, Ending::Dropped),
+        ensure_failed_acquire_is_released(t, Network::Silent, Ending::Timeout),
+        ensure_failed_acquire_is_released(t, Network::Silent, Ending::Dropped),
     );
 }
 
-async fn ensure_failed_acquire_is_released(t: &Trial, network: Network, is_dropped: bool) {
+/// How an acquire without a response ends.
+#[derive(Clone, Copy, PartialEq)]
+enum Ending {
+    Timeout,
+    Dropped,
+}
+
+async fn ensure_failed_acquire_is_released(t: &Trial, network: Network, ending: Ending) {
+    let is_dropped = ending == Ending::Dropped;
     let (client, link) = t.client_over_link();
     let name = t.name_with(format_args!("/{network:?}/{is_dropped}"));
     let lock = client.lock(name.as_str()).ttl(t.long_ttl()).wait(t.wait_limit());
@@ -125,7 +133,8 @@ async fn a_release_ends_even_what_an_extension_under_way_would_keep(t: &Trial) {
 async fn a_wait_that_ends_in_an_outage_leaves_no_place(t: &Trial) {
     for network in [Network::RepliesLost, Network::Silent, Network::Refused] {
         let (client, link) = t.client_over_link();
-        let (holder, lock) = (t.lock().acquires().await, t.lock_of(&client));
+        let holder = t.lock().acquires().await;
+        let lock = t.lock_of(&client);
         let waiting = lock.clone().wait(t.ttl());
         let waiting = tokio::spawn(async move { waiting.acquire().await });
         lock.is_refused().await;
@@ -146,7 +155,8 @@ async fn a_wait_that_ends_in_an_outage_leaves_no_place(t: &Trial) {
 async fn a_waiter_that_was_cut_off_gets_the_lock(t: &Trial) {
     for network in [Network::RepliesLost, Network::Silent, Network::Refused] {
         let (client, link) = t.client_over_link();
-        let (holder, lock) = (t.lock().acquires().await, t.lock_of(&client));
+        let holder = t.lock().acquires().await;
+        let lock = t.lock_of(&client);
         let waiter = lock.clone();
         let waiting = tokio::spawn(async move { waiter.acquires().await });
         lock.is_refused().await;

@@ -32,8 +32,10 @@ async fn names_that_mean_something_elsewhere_are_just_names(t: &Trial) {
 
 /// Field case A11: an invalid TTL is rejected. It must not create a lock that never expires, or expires immediately.
 async fn a_ttl_out_of_bounds_is_refused(t: &Trial) {
-    let (min, max) = (t.capabilities().ttl_min, t.capabilities().ttl_max);
-    let (below, above) = (min - Duration::from_nanos(1), max.saturating_add(Duration::from_nanos(1)));
+    let min = t.capabilities().ttl_min;
+    let max = t.capabilities().ttl_max;
+    let below = min - Duration::from_nanos(1);
+    let above = max.saturating_add(Duration::from_nanos(1));
     let guard = t.lock().acquires().await;
     let lock = t.lock();
     let tiny = [Duration::ZERO, Duration::from_nanos(1), Duration::from_micros(999), Duration::from_millis(1)];
@@ -56,7 +58,8 @@ async fn a_ttl_out_of_bounds_is_refused(t: &Trial) {
 async fn an_odd_ttl_is_rounded_and_not_refused(t: &Trial) {
     let odd = t.ttl() + Duration::from_nanos(1_234_567);
     let guard = t.lock().ttl(odd).auto_extend(false).acquires().await;
-    let (left, granted) = (guard.remaining(), guard.ttl());
+    let left = guard.remaining();
+    let granted = guard.ttl();
     ensure!(!granted.is_zero() && left <= granted, "a TTL of {odd:?} was granted as {granted:?} with {left:?} left");
     t.wait_for(guard.lost(), "the lease to expire").await;
     t.lock().acquires_and_releases().await;

@@ -79,7 +79,8 @@ async fn a_machine_that_slept_for_too_long_is_a_loss_before_any_use(t: &Trial) {
 
 /// Field case A37: after a short suspend, the lease would expire before the next extension, so the client extends now.
 async fn a_machine_that_slept_for_a_moment_loses_nothing(t: &Trial) {
-    let (guard, rival) = (t.lock().ttl(t.double_ttl()).acquires().await, t.lock());
+    let guard = t.lock().ttl(t.double_ttl()).acquires().await;
+    let rival = t.lock();
     t.clock().jump(guard.ttl() * 3 / 4);
     for _ in 0..6 {
         guard.excludes(&rival).await;
@@ -91,10 +92,12 @@ async fn a_machine_that_slept_for_a_moment_loses_nothing(t: &Trial) {
 
 /// Field case A38: the guard is leaked and never dropped, so only `max_hold` can end its lease.
 async fn a_forgotten_guard_ends_by_its_max_hold(t: &Trial) {
-    let (lock, max) = (t.lock().ttl(t.steady_ttl()), t.steady_ttl() * 2);
+    let lock = t.lock().ttl(t.steady_ttl());
+    let max = t.steady_ttl() * 2;
     let begin = t.clock().now();
     let guard = lock.max_hold(max).acquires().await;
-    let (lease, granted) = (guard.lease(), t.clock().now());
+    let lease = guard.lease();
+    let granted = t.clock().now();
     std::mem::forget(guard);
     let successor = t.lock().wait(max + t.wait_limit()).acquires().await;
     let held = t.clock().now().since(begin);

@@ -35,11 +35,15 @@ async fn no_call_hangs_or_takes_silence_for_an_answer(t: &Trial) {
         let (client, link) = t.client_over_link();
         let lock = |suffix: &str| lock_of(&client, &format!("/{network:?}/{suffix}"));
         let held = lock_of(&other_client, &format!("/{network:?}/held")).acquires().await;
-        let [extended, released, dropped] =
-            [lock("extended").acquires().await, lock("released").acquires().await, lock("dropped").acquires().await];
+        let extended = lock("extended").acquires().await;
+        let released = lock("released").acquires().await;
+        let dropped = lock("dropped").acquires().await;
         link.set(network);
-        let (try_free, wait, wait_for_held) = (lock("tried"), lock("waited").wait(t.ttl()), lock("held").wait(t.ttl()));
-        let (try_held, inspected) = (lock("held"), lock("inspected"));
+        let try_free = lock("tried");
+        let wait = lock("waited").wait(t.ttl());
+        let wait_for_held = lock("held").wait(t.ttl());
+        let try_held = lock("held");
+        let inspected = lock("inspected");
         tokio::join!(
             is_unavailable(t, t.op_timeout(), "try_acquire", try_free.try_acquire()),
             is_unavailable(t, t.op_timeout(), "try_acquire of a held lock", try_held.try_acquire()),
@@ -177,7 +181,8 @@ async fn is_lost_in_time(t: &Trial, network: Network) {
     let (client, link) = t.client_over_link();
     let (guard, rival) = guard_and_rival(t, &client, network, t.steady_ttl()).await;
     let notification = tokio::spawn({
-        let (lost, clock) = (guard.lost(), t.clock().clone());
+        let lost = guard.lost();
+        let clock = t.clock().clone();
         async move { (lost.await, clock.now()) }
     });
     link.set(network);
@@ -231,11 +236,13 @@ async fn a_slow_answer_shortens_the_lease(t: &Trial) {
     let delay = (t.op_timeout() / 6).min(Duration::from_millis(250));
     link.set(Network::Slow(delay));
     let guard = lock.acquires().await;
-    let (left, granted) = (guard.remaining(), guard.ttl());
+    let left = guard.remaining();
+    let granted = guard.ttl();
     let max_left = granted - granted / 500 - delay;
     ensure!(left <= max_left, "a grant of {granted:?} was delayed by {delay:?}, but still has {left:?} left");
     guard.extends_to(granted).await;
-    let (left, granted) = (guard.remaining(), guard.ttl());
+    let left = guard.remaining();
+    let granted = guard.ttl();
     let max_left = granted - granted / 500 - delay;
     ensure!(left <= max_left, "an extension to {granted:?} was delayed by {delay:?}, but still has {left:?} left");
     link.set(Network::Healthy);

@@ -15,7 +15,8 @@ cases! { "client_restart":
 
 /// Field case A32: the restart closes the service's connections, and with them the waiter's watch.
 async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
-    let (holder, lock) = (t.lock().acquires().await, t.lock());
+    let holder = t.lock().acquires().await;
+    let lock = t.lock();
     // Wait for longer than a restart takes on a busy machine.
     let waiter = lock.clone().wait(t.wait_limit() * 4 + lock_delay(t.capabilities()));
     let waiting = tokio::spawn(async move { waiter.acquire().await });
@@ -42,7 +43,8 @@ async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
 /// If grants survive, a restart is a short outage. Otherwise the holder may detect its loss late, but the client must
 /// keep working. With a lock delay, no other client gets the lock before the lease has expired.
 async fn a_held_lock_outlives_a_restart_as_far_as_promised(t: &Trial) {
-    let (client, rival) = (t.client(), t.lock());
+    let client = t.client();
+    let rival = t.lock();
     let has_lock_delay = t.capabilities().has_lock_delay;
     let ttl = if has_lock_delay { t.long_ttl() } else { t.double_ttl() };
     let guard = t.lock_of(&client).ttl(ttl).acquires().await;

@@ -40,7 +40,8 @@ async fn a_waiter_gets_the_whole_ttl_when_a_lease_ran_out(t: &Trial) {
     let mut dead = t.contender().with_ttl(t.ttl());
     dead.acquires().await;
     let guard = t.lock().acquires().await;
-    let (remaining, granted) = (guard.remaining(), guard.ttl());
+    let remaining = guard.remaining();
+    let granted = guard.ttl();
     ensure!(remaining > granted / 2, "a lease with a TTL of {granted:?} was returned with only {remaining:?} left");
 }
 
@@ -98,7 +99,8 @@ async fn waiters_of_one_client_are_served_in_order(t: &Trial) {
     let (sender, mut receiver) = mpsc::unbounded_channel();
     let mut waiting = Vec::new();
     for number in 0..10 {
-        let (lock, sender) = (lock.clone(), sender.clone());
+        let lock = lock.clone();
+        let sender = sender.clone();
         let mut acquiring = Box::pin(async move {
             let guard = lock.acquires().await;
             sender.send(number).expect("the case receives until all are served");

@@ -110,8 +110,11 @@ async fn a_listing_without_an_answer_is_not_empty(t: &Trial) {
         client.sibling_for(&t.name_with(format_args!("/{network:?}"))).acquires().await;
         link.set(network);
         let listed = timeout(t.ttl(), client.backend().list(t.name().as_str(), None)).await;
-        let is_unknown = !matches!(listed, Ok(Ok(_)));
-        ensure!(is_unknown, "list should not succeed during a network fault ({network:?}), but returned {listed:?}");
+        let has_succeeded = listed.as_ref().is_ok_and(Result::is_ok);
+        ensure!(
+            !has_succeeded,
+            "list should not succeed during a network fault ({network:?}), but returned {listed:?}"
+        );
         link.set(Network::Healthy);
     }
 }
@@ -124,8 +127,9 @@ async fn taking_a_lock_away_without_an_answer_is_neither_yes_nor_no(t: &Trial) {
         holder.acquires().await;
         link.set(network);
         let result = timeout(t.ttl(), client.backend().force_release(holder.name(), None)).await;
+        let has_succeeded = result.as_ref().is_ok_and(Result::is_ok);
         ensure!(
-            !matches!(result, Ok(Ok(_))),
+            !has_succeeded,
             "force_release should not succeed during a network fault ({network:?}), but returned {result:?}"
         );
         link.set(Network::Healthy);

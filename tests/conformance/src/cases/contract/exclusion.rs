@@ -43,12 +43,13 @@ async fn of_many_claims_at_once_no_two_are_granted(t: &Trial) {
         let name = t.name_with(round);
         let has_holder = Arc::new(AtomicBool::new(false));
         let attempts = (0..16).map(|number| {
-            let (mut contender, has_holder) =
-                (clients[number % clients.len()].sibling_for(&name), Arc::clone(&has_holder));
+            let mut contender = clients[number % clients.len()].sibling_for(&name);
+            let has_holder = Arc::clone(&has_holder);
             t.spawn_parallel(async move {
-                let is_granted = matches!(contender.tries_to_acquire().await.response, Attempt::Granted(_));
-                let is_second = is_granted && has_holder.swap(true, Ordering::Relaxed);
-                ensure!(!is_second, "two of 16 concurrent claims were granted the same lock");
+                if let Attempt::Granted(_) = contender.tries_to_acquire().await.response {
+                    let is_second = has_holder.swap(true, Ordering::Relaxed);
+                    ensure!(!is_second, "two of 16 concurrent claims were granted the same lock");
+                }
             })
         });
         t.join_all(attempts).await;
@@ -63,6 +64,7 @@ async fn a_released_lock_can_be_had_at_once(t: &Trial) {
         next.is_refused().await;
         holder.releases().await;
         next.acquires().await;
+        // Swap the roles. The previous holder uses a new claim.
         (next, holder) = (holder.sibling(), next);
     }
 }

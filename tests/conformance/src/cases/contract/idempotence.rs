@@ -81,7 +81,8 @@ async fn extensions_at_once_lose_nothing(t: &Trial) {
     let mut first = t.contender();
     first.acquires().await;
     let extensions = (0..10).map(|_| {
-        let (backend, claim) = (first.backend(), first.claim());
+        let backend = first.backend();
+        let claim = first.claim();
         tokio::spawn(async move { backend.extend(&claim).await })
     });
     let extensions: Vec<_> = extensions.collect();

@@ -109,7 +109,8 @@ async fn names_are_listed_in_the_order_of_their_bytes(t: &Trial) {
 }
 
 async fn many_held_locks_are_all_listed(t: &Trial) {
-    let (one, count) = (t.contender(), t.capped_count(300));
+    let one = t.contender();
+    let count = t.capped_count(300);
     let acquired = (0..count).map(|number| {
         let mut holder = one.sibling_for(&t.name_with(format_args!("/{number}")));
         tokio::spawn(async move {
@@ -134,7 +135,7 @@ async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
         waiters => waiters.succeeds(),
     };
     ensure!(waiters.is_empty(), "no client waits for {guard:?}, but the queue has {waiters:?}");
-    let has_length = async |length: usize| {
+    let wait_for_queue_length = async |length: usize| {
         let deadline = t.clock().now() + t.wait_limit();
         loop {
             let waiters = observer.waiters().await.succeeds();
@@ -147,9 +148,9 @@ async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
     };
     let start = |label: &str| tokio::spawn(t.lock().label(label).wait(t.wait_limit() * 4).acquire());
     let first = start("first");
-    has_length(1).await;
+    wait_for_queue_length(1).await;
     let second = start("second");
-    let waiters = has_length(2).await;
+    let waiters = wait_for_queue_length(2).await;
     for (waiter, label) in waiters.iter().zip(["first", "second"]) {
         let is_right = waiter.mode == Mode::Exclusive && waiter.label.as_deref().is_none_or(|shown| shown == label);
         ensure!(is_right, "expected the {label} waiter, got {waiter:?}");
@@ -157,7 +158,7 @@ async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
     for waiting in [first, second] {
         waiting.abort();
     }
-    has_length(0).await;
+    wait_for_queue_length(0).await;
 }
 
 /// An expired lock is not listed.
@@ -177,12 +178,14 @@ async fn listed_names(t: &Trial) -> Vec<LockName> {
 
 /// A listing resumes after the given name, and does not include it.
 async fn a_listing_goes_on_after_a_name(t: &Trial) {
-    let (one, backend) = (t.contender(), t.open());
+    let one = t.contender();
+    let backend = t.open();
     let names: Vec<_> = (0..5).map(|number| t.name_with(format_args!("/{number}"))).collect();
     for name in &names {
         one.sibling_for(name).acquires().await;
     }
-    let (mut listed, mut after) = (Vec::new(), Some(names[1].clone()));
+    let mut listed = Vec::new();
+    let mut after = Some(names[1].clone());
     while let Some(name) = after {
         let page = backend.list(t.name().as_str(), Some(&name)).await.succeeds();
         listed.extend(page.items.into_iter().map(|holder| holder.name));

@@ -108,7 +108,8 @@ async fn waiters_for_names_that_are_almost_the_same_are_independent(t: &Trial) {
     let names = ["", "/", "/b", "//b", "b", "/b/c"].map(|suffix| t.name_with(suffix));
     let mut pairs = Vec::new();
     for name in &names {
-        let (mut holder, mut waiter) = (one.sibling_for(name), one.sibling_for(name).queueing());
+        let mut holder = one.sibling_for(name);
+        let mut waiter = one.sibling_for(name).queueing();
         holder.acquires().await;
         waiter.is_refused().await;
         pairs.push((holder, waiter));

@@ -64,10 +64,13 @@ async fn a_late_release_leaves_the_successor_alone(t: &Trial) {
 /// The lease expires while responses are delayed. A non-atomic release would delete the next holder's grant.
 async fn a_slow_release_leaves_the_successor_alone(t: &Trial) {
     let (client, link) = t.contender_over_link();
-    let (mut first, mut successor) = (client.sibling().with_ttl(t.ttl()), t.contender());
+    let mut first = client.sibling().with_ttl(t.ttl());
+    let mut successor = t.contender();
     first.acquires().await;
     link.set(Network::Slow(t.ttl() * 2));
-    let (backend, claim, wait_limit) = (first.backend(), first.claim(), t.wait_limit());
+    let backend = first.backend();
+    let claim = first.claim();
+    let wait_limit = t.wait_limit();
     // The result does not matter here, and there may be none.
     let releasing = tokio::spawn(async move { timeout(wait_limit, backend.release(&claim)).await.ok() });
     while let Attempt::Contended(_) = successor.tries_to_acquire().await.response {
@@ -81,14 +84,18 @@ async fn a_slow_release_leaves_the_successor_alone(t: &Trial) {
 /// The lease expires while responses are delayed. A non-atomic extension would extend the next holder's grant.
 async fn a_slow_extension_leaves_the_successor_alone(t: &Trial) {
     let (client, link) = t.contender_over_link();
-    let (mut first, mut successor) = (client.sibling().with_ttl(t.ttl()), t.contender());
+    let mut first = client.sibling().with_ttl(t.ttl());
+    let mut successor = t.contender();
     first.acquires().await;
     sleep(t.ttl() / 2).await;
     link.set(Network::Slow(t.ttl() * 2));
-    let (backend, claim, wait_limit, clock) = (first.backend(), first.claim(), t.wait_limit(), t.clock().clone());
+    let backend = first.backend();
+    let claim = first.claim();
+    let wait_limit = t.wait_limit();
+    let clock = t.clock().clone();
     let extending = tokio::spawn(async move {
         let sent = clock.now();
-        (sent, timeout(wait_limit, backend.extend(&claim)).await)
+        (sent, timeout(wait_limit, backend.extend(&claim)).await.ok())
     });
     let granted = loop {
         let attempt = successor.tries_to_acquire().await;
@@ -97,8 +104,8 @@ async fn a_slow_extension_leaves_the_successor_alone(t: &Trial) {
         }
         sleep(t.ttl() / 20).await;
     };
-    let (sent, extended) = t.join_all([extending]).await.remove(0);
-    if let Ok(Ok(Extension::Extended { ttl, .. })) = extended {
+    let (sent, response) = t.join_all([extending]).await.remove(0);
+    if let Some(Ok(Extension::Extended { ttl, .. })) = response {
         let early = t.valid_until(sent, ttl).since(granted);
         ensure!(early.is_zero(), "{successor} was granted the lock {early:?} before the lease of {first} ended");
     }

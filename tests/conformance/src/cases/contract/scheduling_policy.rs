@@ -64,7 +64,8 @@ async fn a_backend_can_be_made_and_dropped_outside_any_runtime(t: &Trial) {
 async fn every_instance_promises_the_same(t: &Trial) {
     let (one, other) = (t.open().capabilities(), t.open().capabilities());
     ensure!(one == other, "two instances report different capabilities: {one:?} and {other:?}");
-    let (min, max) = (one.ttl_min, one.ttl_max);
+    let min = one.ttl_min;
+    let max = one.ttl_max;
     ensure!(!min.is_zero() && min <= max, "invalid TTL range {min:?} to {max:?}");
     ensure!(
         !one.assumption.is_empty(),

@@ -35,15 +35,17 @@ async fn tokens_rise_from_grant_to_grant(t: &Trial) {
 
 /// Field case A36: two locks are acquired, extended and released in turn, and the tokens of each one increase.
 async fn tokens_rise_whatever_happens_to_other_locks(t: &Trial) {
-    let (one, other) = (t.contender(), t.contender_for(&t.name_with("/other")));
+    let one = t.contender();
+    let other = t.contender_for(&t.name_with("/other"));
     let mut last = [None; 2];
     for cycle in 0..10 {
-        let (mut first_lock, mut second_lock) = (one.sibling(), other.sibling());
+        let mut first_lock = one.sibling();
+        let mut second_lock = other.sibling();
         let tokens = [first_lock.acquires().await.token, second_lock.acquires().await.token];
         for _ in 0..cycle % 3 {
             second_lock.extends().await;
         }
-        let increased = last[0] < Some(tokens[0]) && last[1] < Some(tokens[1]);
+        let increased = last.iter().zip(tokens).all(|(previous, token)| *previous < Some(token));
         ensure!(increased, "the tokens of two locks did not both increase: {last:?}, then {tokens:?}");
         last = tokens.map(Some);
         first_lock.releases().await;

@@ -1,13 +1,14 @@
 //! A watch returns when a retry could get a different result. A spurious hint is allowed, but a missed one is not.
+use std::convert::identity;
 use std::time::Duration;
 
 use lock_core::{Release, Watching};
 use tokio::time::sleep;
 
-use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{bail, ensure};
 use crate::suite::network::Network;
+use crate::{Contender, Trial};
 
 cases! { "watching":
     a_free_lock_calls_at_once needs PushedWakeup,
@@ -61,7 +62,8 @@ async fn taking_a_lock_away_calls_a_waiter(t: &Trial) {
 async fn no_release_is_missed(t: &Trial) {
     let (one, other) = (t.contender(), t.contender());
     for round in 0..100 {
-        let (mut holder, mut waiter) = (one.sibling(), other.sibling());
+        let mut holder = one.sibling();
+        let mut waiter = other.sibling();
         holder.acquires().await;
         waiter.is_refused().await;
         let waiting = tokio::spawn(async move {
@@ -131,7 +133,8 @@ async fn the_next_in_the_queue_is_called(t: &Trial) {
 async fn a_watch_whose_connection_broke_does_not_sleep_on(t: &Trial) {
     // A watch that had not subscribed before the fault may never return, so retry with more time for a slow machine.
     for time_factor in [1, 4, 16] {
-        let ((mut waiter, link), mut holder) = (t.contender_over_link(), t.contender());
+        let (mut waiter, link) = t.contender_over_link();
+        let mut holder = t.contender();
         holder.acquires().await;
         waiter.is_refused().await;
         let limit = t.wait_limit();
@@ -141,7 +144,8 @@ async fn a_watch_whose_connection_broke_does_not_sleep_on(t: &Trial) {
         holder.releases().await;
         sleep(t.ttl() / 10).await;
         link.set(Network::Healthy);
-        if t.join_all([waiting]).await == [true] {
+        let was_notified = t.join_all([waiting]).await.remove(0);
+        if was_notified {
             return;
         }
     }
@@ -173,15 +177,15 @@ async fn a_holder_is_called_when_its_lock_is_taken_away(t: &Trial) {
 
 /// The other cases end within milliseconds. They miss a watch that the server ends, or stops serving, after a second.
 async fn an_idle_watch_still_notifies_a_waiter(t: &Trial) {
-    let check = async |suffix: &str, may_queue: bool| {
+    let check = async |suffix: &str, configure: fn(Contender) -> Contender| {
         let name = t.name_with(suffix);
         let mut holder = t.contender_for(&name);
-        let mut waiter = if may_queue { t.contender_for(&name).queueing() } else { t.contender_for(&name) };
+        let mut waiter = configure(t.contender_for(&name));
         holder.acquires().await;
         waiter.is_refused().await;
         waiter.is_notified_after_idling(Watching::Turn, async { holder.releases().await }).await;
     };
-    tokio::join!(check("/queued", true), check("/not-queued", false));
+    tokio::join!(check("/queued", Contender::queueing), check("/not-queued", identity));
 }
 
 async fn an_idle_watch_still_notifies_a_holder(t: &Trial) {

@@ -57,14 +57,18 @@ async fn hosts_with_different_clocks_run_each_period_once(t: &Trial) {
         behind.advance_to(start - 10 * SECOND);
         exact.advance_to(start);
         ahead.advance_to(start + 10 * SECOND);
-        let runs = if number % 2 == 0 {
+        let is_concurrent = number % 2 == 0;
+        let runs = if is_concurrent {
             tokio::join!(ahead.runs(), exact.runs(), behind.runs()).into()
         } else {
             [behind.runs().await, exact.runs().await, ahead.runs().await]
         };
         let count = runs.iter().filter(|has_run| **has_run).count();
         ensure!(count == 1, "period {number} ran {count} times");
-        ensure!(number % 2 == 0 || runs[0], "a host whose clock is 10 s behind skipped period {number}");
+        if !is_concurrent {
+            let [has_behind_run, ..] = runs;
+            ensure!(has_behind_run, "a host whose clock is 10 s behind skipped period {number}");
+        }
         // A host may still be releasing the lock. It would stop retrying once its clock is past the TTL.
         t.lock().acquires_and_releases().await;
     }

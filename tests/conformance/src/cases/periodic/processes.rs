@@ -61,7 +61,7 @@ impl<'a> Fleet<'a> {
     /// Waits until a host has started the job of `period`, and returns that host.
     async fn runner(&self, period: u32) -> usize {
         loop {
-            match self.job.runs().into_iter().find(|run| run.0 == period) {
+            match self.job.runs().into_iter().find(|(run_period, _)| *run_period == period) {
                 Some((_, host)) => return host,
                 None => sleep(Duration::from_millis(2)).await,
             }
@@ -114,20 +114,22 @@ async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
     for period in 0..PERIODS {
         let mut requests = fleet.start_all(period);
         // A killed claim blocks the others until it expires, so not every period has one.
-        let victim = match period % 10 {
+        let kills_the_runner = period % 10 == 1;
+        let kills_any_host = matches!(period % 10, 3 | 5 | 7);
+        let victim = if kills_the_runner {
             // If no process starts the job, their responses show why, and whether a slow machine can be the cause.
-            1 => timeout(t.wait_limit(), fleet.runner(period)).await.ok(),
-            3 | 5 | 7 => {
-                sleep(Duration::from_millis(rng.u64(..JOB_MILLIS))).await;
-                Some(rng.usize(..SKEWS.len()))
-            }
-            _ => None,
+            timeout(t.wait_limit(), fleet.runner(period)).await.ok()
+        } else if kills_any_host {
+            sleep(Duration::from_millis(rng.u64(..JOB_MILLIS))).await;
+            Some(rng.usize(..SKEWS.len()))
+        } else {
+            None
         };
         if let Some(victim) = victim {
             requests[victim] = fleet.restart(victim, period);
         }
         finish(&fleet, requests).await;
-        let has_started = period % 10 != 1 || victim.is_some();
+        let has_started = !kills_the_runner || victim.is_some();
         ensure!(has_started, "no process started the job within {:?} ({seed})", t.wait_limit());
         let periods = fleet.periods();
         ensure!(victim.is_some() || periods.contains(&period), "period {period} did not run ({seed}): {periods:?}");

@@ -63,7 +63,8 @@ async fn concurrent_raises_keep_the_maximum(t: &Trial) {
         // The highest value starts first, so that a lower one can overwrite it.
         let highest = round * CLIENTS;
         let raises = backends.iter().zip((0..=highest).rev()).map(|(backend, to)| {
-            let (trial, backend) = (t.clone(), backend.clone());
+            let trial = t.clone();
+            let backend = backend.clone();
             t.spawn_parallel(async move { (to, trial.raises_watermark(&backend, trial.name(), to).await) })
         });
         for (to, value) in t.join_all(raises).await {
@@ -98,7 +99,8 @@ async fn all_watermarks_are_listed(t: &Trial) {
     for name in &names {
         t.raises_watermark(&backend, name, 7).await;
     }
-    for (mut after, expected) in [(None, &names[..]), (Some(names[3].clone()), &names[4..])] {
+    let (first_names, later_names) = names.split_at(4);
+    for (mut after, expected) in [(None, names.as_slice()), (first_names.last().cloned(), later_names)] {
         let mut listed = Vec::new();
         loop {
             let page = t.retry_while_unavailable(|| backend.list_watermarks(after.as_ref())).await;

@@ -40,7 +40,9 @@ async fn sets_in_opposite_order_both_finish(t: &Trial) {
         ensure!(sets.iter().all(|set| !set.is_finished()), "a set has stopped waiting for {blocker:?}");
         blocker.releases().await;
     }
-    t.join_all(sets).await.into_iter().for_each(|finished| finished.succeeds());
+    for finished in t.join_all(sets).await {
+        finished.succeeds();
+    }
 }
 
 async fn a_set_that_fails_holds_nothing(t: &Trial) {
@@ -65,12 +67,12 @@ async fn a_set_that_fails_holds_nothing(t: &Trial) {
 
 async fn a_set_has_one_deadline(t: &Trial) {
     let [first, second] = &names(t);
-    let blockers = [lock(t, first).acquires().await, lock(t, second).acquires().await];
+    let [first_blocker, _second_blocker] = &[lock(t, first).acquires().await, lock(t, second).acquires().await];
     let wait = t.double_ttl();
     let started = t.clock().now();
     let waiting = tokio::spawn(set(t, [first, second]).wait(wait).acquire());
     sleep(wait * 3 / 4).await;
-    blockers[0].releases().await;
+    first_blocker.releases().await;
     t.join_all([waiting]).await.remove(0).fails_with(ErrorKind::Timeout);
     let took = t.clock().now().since(started);
     ensure!(took >= wait, "a wait of {wait:?} timed out after only {took:?}");

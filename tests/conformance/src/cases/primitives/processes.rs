@@ -91,9 +91,9 @@ impl<'a> Pool<'a> {
     /// Pauses a process, and records from when it may no longer count as a holder.
     fn pause(&mut self, number: u32) -> (Process, PendingRequest) {
         self.record(number, Became::Stopped);
-        let mut entry = self.processes.remove(&number).expect("the process is running");
-        entry.0.pause();
-        entry
+        let (mut process, request) = self.processes.remove(&number).expect("the process is running");
+        process.pause();
+        (process, request)
     }
 
     fn kill(&mut self, number: u32) {
@@ -137,7 +137,9 @@ impl<'a> Pool<'a> {
 async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
     let started = t.clock().now();
     let mut pool = Pool::new(t);
-    (0..12).for_each(|_| pool.start_process());
+    for _ in 0..12 {
+        pool.start_process();
+    }
     pool.fail_two_holders().await;
     pool.fail_two_holders().await;
     // The failures must not have leaked a permit.
@@ -153,8 +155,13 @@ async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
         }
     };
     let was_full = timeout(t.wait_limit(), is_full).await.is_ok();
-    Vec::from_iter(pool.processes.keys().copied()).into_iter().for_each(|number| pool.kill(number));
-    pool.lines.extend(std::iter::from_fn(|| pool.receiver.try_recv().ok()));
+    let running = Vec::from_iter(pool.processes.keys().copied());
+    for number in running {
+        pool.kill(number);
+    }
+    while let Ok(line) = pool.receiver.try_recv() {
+        pool.lines.push(line);
+    }
 
     let most = pool.most_permits(started..started + Duration::MAX);
     ensure!(most <= PERMITS, "a semaphore with {PERMITS} permits had up to {most} valid ones");
@@ -182,7 +189,9 @@ async fn transfers_between_accounts_finish_and_keep_the_total(t: &Trial) {
         ttl: t.long_ttl(),
         wait: t.wait_limit() * 2,
     };
-    (0..ACCOUNTS).for_each(|number| bank.write(number, Account { balance: BALANCE, transfers: 0 }));
+    for number in 0..ACCOUNTS {
+        bank.write(number, Account { balance: BALANCE, transfers: 0 });
+    }
 
     let processes = Vec::from_iter((0..PROCESSES).map(|number| {
         let mut process = t.process();

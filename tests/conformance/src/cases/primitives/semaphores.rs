@@ -39,18 +39,33 @@ async fn fill(t: &Trial, permits: usize) -> Vec<Permit> {
         }
     }
     let extra = semaphores[permits % 2].try_acquire().await.succeeds();
-    held.iter().for_each(|permit| permit.still_holds());
+    for permit in &held {
+        permit.still_holds();
+    }
     ensure!(extra.is_none(), "a semaphore with {permits} permits granted one more: {extra:?}");
     held.sort_by_key(Permit::slot);
     held
 }
 
-/// Waits until the gate is held, or is free.
-async fn gate_becomes(t: &Trial, is_held: bool) {
+#[derive(Clone, Copy, PartialEq)]
+enum Gate {
+    Held,
+    Free,
+}
+
+/// Waits until the gate is in the `expected` state.
+async fn gate_becomes(t: &Trial, expected: Gate) {
     let gate = t.client().lock(t.name_with("/gate"));
     let deadline = t.clock().now() + t.wait_limit();
-    while gate.inspect().await.succeeds().is_some() != is_held {
-        let state = if is_held { "free although a client waits" } else { "held although no client waits" };
+    loop {
+        let actual = if gate.inspect().await.succeeds().is_some() { Gate::Held } else { Gate::Free };
+        if actual == expected {
+            return;
+        }
+        let state = match actual {
+            Gate::Free => "free although a client waits",
+            Gate::Held => "held although no client waits",
+        };
         ensure!(t.clock().now() < deadline, "the gate is {state}");
         sleep(t.ttl() / 20).await;
     }
@@ -99,19 +114,19 @@ async fn a_new_caller_does_not_overtake_a_waiter(t: &Trial) {
 async fn the_gate_is_released_after_a_grant(t: &Trial) {
     let permit = fill(t, 1).await.remove(0);
     let waiting = tokio::spawn(semaphore(t, 1).acquire());
-    gate_becomes(t, true).await;
+    gate_becomes(t, Gate::Held).await;
     permit.releases().await;
     let next = t.join_all([waiting]).await.remove(0).succeeds();
-    gate_becomes(t, false).await;
+    gate_becomes(t, Gate::Free).await;
     next.still_holds();
 }
 
 async fn the_gate_is_released_after_a_cancellation(t: &Trial) {
     let permit = fill(t, 1).await.remove(0);
     let waiting = tokio::spawn(semaphore(t, 1).wait(t.wait_limit() * 4).acquire());
-    gate_becomes(t, true).await;
+    gate_becomes(t, Gate::Held).await;
     waiting.abort();
-    gate_becomes(t, false).await;
+    gate_becomes(t, Gate::Free).await;
     permit.releases().await;
     semaphore(t, 1).acquire().await.succeeds().releases().await;
 }

@@ -33,7 +33,9 @@ impl Stream {
             let is_behind_writer = self.has_writer.load(SeqCst);
             let guard = lock.acquires().await;
             self.grants.fetch_add(1, SeqCst);
-            self.overtaking.fetch_add(usize::from(is_behind_writer), SeqCst);
+            if is_behind_writer {
+                self.overtaking.fetch_add(1, SeqCst);
+            }
             sleep(hold).await;
             guard.releases().await;
         }
@@ -78,9 +80,9 @@ async fn a_writer_acquires_under_a_stream_of_readers(t: &Trial) {
 
 async fn waiting_readers_hold_the_lock_together_after_a_writer(t: &Trial) {
     let writer = t.lock().acquires().await;
-    let clients = [t.client(), t.client()];
+    let [busy_client, other_client] = &[t.client(), t.client()];
     // This is more readers than a client sends concurrent requests for.
-    let locks = (0..24).map(|number| t.lock_of(&clients[usize::from(number < 4)]).shared());
+    let locks = (0..24).map(|number| t.lock_of(if number < 4 { other_client } else { busy_client }).shared());
     let readers = Vec::from_iter(locks.map(|lock| tokio::spawn(async move { lock.acquires().await })));
     sleep(t.ttl() / 4).await;
     ensure!(readers.iter().all(|reader| !reader.is_finished()), "a reader has stopped waiting for {writer:?}");

@@ -176,10 +176,11 @@ async fn a_force_released_reader_stays_ended(t: &Trial) {
         reader.acquires().await;
     }
     t.force_releases(None).await;
-    readers[0].extend_reports_lost().await;
+    let [first, second] = &mut readers;
+    first.extend_reports_lost().await;
     let mut next = t.contender().shared();
     next.acquires().await;
-    readers[1].extend_reports_lost().await;
+    second.extend_reports_lost().await;
     next.releases().await;
     t.contender().acquires().await;
 }
@@ -196,7 +197,9 @@ async fn tokens_increase_between_conflicting_grants(t: &Trial) {
         let earlier = highest;
         let mut holders =
             Vec::from_iter([&one, &other, &one][..readers].iter().map(|client| client.sibling().shared()));
-        holders.extend((readers == 0).then(|| other.sibling()));
+        if readers == 0 {
+            holders.push(other.sibling());
+        }
         for holder in &mut holders {
             let token = holder.acquires().await.token;
             ensure!(Some(token) > earlier, "{holder} was granted token {token} after a conflicting {earlier:?}");

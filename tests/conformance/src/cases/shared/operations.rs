@@ -110,11 +110,11 @@ async fn force_release_with_a_token_ends_one_reader(t: &Trial) {
 
 async fn a_force_released_reader_is_notified(t: &Trial) {
     let readers = readers(t).await;
-    let token = readers[2].claim().token;
+    let last_token = readers.last().and_then(|last| last.claim().token);
     let watch = |mut reader: Contender| tokio::spawn(async move { reader.is_notified_of_loss().await });
     let mut watching = Vec::from_iter(readers.into_iter().map(watch));
     sleep(t.ttl() / 10).await;
-    t.force_releases(token).await;
+    t.force_releases(last_token).await;
     t.join_all(watching.pop()).await;
     t.force_releases(None).await;
     t.join_all(watching).await;

@@ -109,7 +109,8 @@ async fn are_notified_by(t: &Trial, waiters: Vec<Contender>, event: impl Future<
         })
     });
     let waiting = Vec::from_iter(t.join_all(refusals).await.into_iter().map(|mut waiter| {
-        let (wait_limit, backoff) = (t.wait_limit(), t.ttl() / 10);
+        let wait_limit = t.wait_limit();
+        let backoff = t.ttl() / 10;
         tokio::spawn(async move {
             loop {
                 let was_notified = waiter.watches_for(wait_limit).await;
@@ -159,6 +160,7 @@ async fn a_writer_is_notified_when_the_last_reader_leaves(t: &Trial) {
                 readers[index].releases().await;
             }
         };
-        are_notified_by(t, vec![if may_queue { writer.queueing() } else { writer }], releases).await;
+        let writer = if may_queue { writer.queueing() } else { writer };
+        are_notified_by(t, vec![writer], releases).await;
     }
 }

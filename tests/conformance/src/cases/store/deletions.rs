@@ -38,7 +38,8 @@ async fn a_racing_delete_does_not_remove_a_new_state(t: &Trial) {
             }
             writer.races_to_write(&key, read.as_ref()).await
         };
-        if let (_, Ok(Some(written))) = tokio::join!(deleter.races_to_delete(&key, &created), write) {
+        let (_, write_result) = tokio::join!(deleter.races_to_delete(&key, &created), write);
+        if let Ok(Some(written)) = write_result {
             writer.reads(&key, Some(&written), "a delete must compare the version atomically").await;
         }
     }
@@ -54,7 +55,8 @@ async fn versions_do_not_recur_after_a_deletion(t: &Trial) {
         let written = client.writes(&key, history.last()).await;
         history.push(written);
     }
-    client.delete(&key, &history[2]).await;
+    let latest = history.last().expect("there were three writes");
+    client.delete(&key, latest).await;
     let mut current = None;
     for _ in 0..=history.len() {
         for stale in &history {

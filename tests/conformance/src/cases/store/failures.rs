@@ -42,7 +42,8 @@ async fn a_rejected_call_is_an_error(t: &Trial) {
     }
     let key = t.key("b");
     if let Ok(written) = rejected.write(&key, None, &client.record(&key)).await {
-        bail!("{RULE}, but the write of a rejected client {}", written.map_or("had a conflict", |_| "succeeded"));
+        let outcome = if written.is_some() { "succeeded" } else { "had a conflict" };
+        bail!("{RULE}, but the write of a rejected client {outcome}");
     }
     rejected.close();
 }
@@ -147,10 +148,11 @@ async fn a_dead_connection_does_not_block_later_calls(t: &Trial) {
         sweep.link.set(Network::Forgotten);
         let retries = async {
             loop {
-                match reads().await {
-                    snapshots if snapshots.is_empty() => sleep(t.ttl() / 10).await,
-                    snapshots => return snapshots,
+                let snapshots = reads().await;
+                if !snapshots.is_empty() {
+                    return snapshots;
                 }
+                sleep(t.ttl() / 10).await;
             }
         };
         let limit = t.wait_limit();
@@ -159,6 +161,8 @@ async fn a_dead_connection_does_not_block_later_calls(t: &Trial) {
         let Ok(snapshots) = recovered else {
             bail!("a dead connection must not block later calls, but no read succeeded in {limit:?}");
         };
-        snapshots.iter().for_each(|snapshot| ensure_state(snapshot.stored.as_ref(), Some(&state), RULE));
+        for snapshot in &snapshots {
+            ensure_state(snapshot.stored.as_ref(), Some(&state), RULE);
+        }
     }
 }

@@ -37,7 +37,7 @@ async fn a_listing_of_many_pages_is_complete(t: &Trial) {
     ensure!(missing == 0, "a listing must be complete, but it lacks {missing} of {RECORDS} held locks");
 }
 
-/// The suite's own cleanup would release so many locks too slowly. Errors say nothing about the listing.
+/// The suite's own cleanup would release so many locks too slowly. Errors here are irrelevant to the listing.
 async fn remove(client: &StoreClient, key: &Key, state: &State) {
     if client.store.properties().can_delete {
         let _ = client.store.delete(key, &state.version).await;

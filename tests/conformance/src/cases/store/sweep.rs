@@ -33,7 +33,9 @@ impl Sweep {
         self.link.set(Network::Slow(self.delay));
         let result = timeout(self.delay * self.round / self.rounds_per_delay, call).await.ok();
         self.round += 1;
-        self.completions += u32::from(matches!(result, Some(Ok(_))));
+        if matches!(result, Some(Ok(_))) {
+            self.completions += 1;
+        }
         result
     }
 
@@ -44,7 +46,8 @@ impl Sweep {
             self.link.set(Network::Healthy);
             return result;
         }
-        reset_during(&self.link, self.delay / 3 * (self.round % 2), call).await
+        let outage = if self.round % 2 == 1 { self.delay / 3 } else { Duration::ZERO };
+        reset_during(&self.link, outage, call).await
     }
 }
 
@@ -57,5 +60,6 @@ pub(super) async fn reset_during<T>(link: &Link, outage: Duration, call: impl Fu
         }
         link.set(Network::Healthy);
     };
-    tokio::join!(biased; recovery, call).1
+    let ((), result) = tokio::join!(biased; recovery, call);
+    result
 }

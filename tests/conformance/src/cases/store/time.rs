@@ -47,7 +47,10 @@ async fn the_time_for_a_missing_record_is_the_servers(t: &Trial) {
 
 async fn the_time_of_a_listing_is_the_servers(t: &Trial) {
     let check = ClockCheck::new(t).await;
-    let list = async || check.delayed.list(Kind::Lock, t.name().as_str()).await.0;
+    let list = async || {
+        let (time, _) = check.delayed.list(Kind::Lock, t.name().as_str()).await;
+        time
+    };
     check.delay_request(list).await;
     check.delay_response(list).await;
 }
@@ -75,7 +78,7 @@ impl<'a> ClockCheck<'a> {
     }
 
     async fn delay_request(&self, call: impl AsyncFnOnce() -> ServerTime) {
-        let before = Reading::take(self.t, &self.direct).await;
+        let before = Reading::measure(self.t, &self.direct).await;
         self.link.set(Network::Silent);
         let outage = async {
             sleep(self.delay()).await;
@@ -88,7 +91,7 @@ impl<'a> ClockCheck<'a> {
     async fn delay_response(&self, call: impl AsyncFnOnce() -> ServerTime) {
         self.link.set(Network::Slow(self.delay()));
         let time = call().await;
-        let after = Reading::take(self.t, &self.direct).await;
+        let after = Reading::measure(self.t, &self.direct).await;
         self.link.set(Network::Healthy);
         self.ensure_gap("response", after.time.since(time), &after);
     }
@@ -114,7 +117,7 @@ async fn the_time_is_within_the_declared_margin(t: &Trial) {
     let end = t.clock().now() + margin * 2 + Duration::from_secs(2);
     let mut readings: Vec<Reading> = Vec::new();
     while t.clock().now() < end {
-        let later = Reading::take(t, &client).await;
+        let later = Reading::measure(t, &client).await;
         for earlier in &readings {
             let least = later.sent.since(earlier.received);
             let most = later.received.since(earlier.sent);
@@ -145,7 +148,7 @@ struct Reading {
 }
 
 impl Reading {
-    async fn take(t: &Trial, client: &StoreClient) -> Self {
+    async fn measure(t: &Trial, client: &StoreClient) -> Self {
         let sent = t.clock().now();
         let time = client.read(&t.key("a")).await.now;
         Self { sent, time, received: t.clock().now() }

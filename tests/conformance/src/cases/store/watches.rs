@@ -81,12 +81,13 @@ struct Watch<'a> {
 impl<'a> Watch<'a> {
     async fn new(t: &'a Trial, client: &StoreClient, key: &'a Key, what: Watching) -> Self {
         let states = t.wait_for(client.store.watch(key, what), "a watch to subscribe").await;
-        Self { t, key, states: states.unwrap_or_else(|| broken("it returned None")) }
+        Self { t, key, states: states.unwrap_or_else(|| fail_as_unavailable("it returned None")) }
     }
 
     async fn reports(&mut self, what: &str, is_expected: impl Fn(&Record) -> bool) {
-        if !self.reports_or_ends(what, is_expected).await {
-            broken("its stream ended");
+        let has_reported = self.reports_or_ends(what, is_expected).await;
+        if !has_reported {
+            fail_as_unavailable("its stream ended");
         }
     }
 
@@ -108,7 +109,7 @@ impl<'a> Watch<'a> {
 }
 
 /// An overloaded server can cause this too, so the case is retried.
-fn broken(how: &str) -> ! {
+fn fail_as_unavailable(how: &str) -> ! {
     let message = format!("with Notice::Push, a watch must work on a healthy network, but {how}");
     fail_with_error(ErrorKind::Unavailable, Location::caller(), message)
 }

@@ -38,15 +38,16 @@ async fn a_write_with_a_stale_version_is_a_conflict(t: &Trial) {
 
     let clients = [t.store_client().await, t.store_client().await];
     let key = t.key("a");
-    let mut history = vec![clients[0].writes(&key, None).await];
-    for writer in [&clients[0], &clients[1], &clients[0], &clients[1]] {
+    let [one, other] = &clients;
+    let mut history = vec![one.writes(&key, None).await];
+    for writer in [one, other, one, other] {
         let read = writer.read(&key).await.stored;
         let current = writer.writes(&key, read.as_ref()).await;
         for stale in &history {
-            let written = clients[0].tries_to_write(&key, Some(stale)).await;
+            let written = one.tries_to_write(&key, Some(stale)).await;
             ensure!(written.is_none(), "{RULE}, but one over {} succeeded", describe(Some(stale)));
         }
-        history.extend(clients[0].reads(&key, Some(&current), RULE).await);
+        history.extend(one.reads(&key, Some(&current), RULE).await);
     }
 }
 
@@ -68,6 +69,7 @@ async fn race(t: &Trial, what: &str, key_of: impl Fn(usize) -> Key) {
         let writes = clients.iter().zip(&before).map(|(client, state)| client.races_to_write(key, state.as_ref()));
         let results = join_all(writes).await;
         let is_known = results.iter().all(Result::is_ok);
+        // The first `flatten` skips the errors, and the second the conflicts.
         let winners: Vec<State> = results.into_iter().flatten().flatten().collect();
         ensure!(winners.len() <= 1, "a write must be atomic, but {} concurrent {what} succeeded", winners.len());
         has_winner |= !winners.is_empty();
