@@ -2,15 +2,12 @@
 //!
 //! This program runs itself as the suite under test.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
+mod suites;
+
 use std::process::{Command, ExitCode, Output};
-use std::sync::{Arc, Mutex};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use lock_conformance::{Service, Suite, cases};
-use lock_core::{
-    Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, Holder, LockName, MemoryBackend,
-    Release, Result, Scope, Timeouts, async_trait,
-};
+use lock_conformance::cases;
 use quick_xml::Reader;
 use quick_xml::events::Event;
 use serde_json::Value;
@@ -24,100 +21,9 @@ const NEEDS_ORDER: &str = "7_no_trace::waiters_are_served_in_order";
 const NEEDS_A_HOOK: &str = "8_tokens::tokens_rise_over_a_restart";
 
 fn main() -> ExitCode {
-    match std::env::var(SUITE).as_deref() {
-        Ok("memory") => memory().run(),
-        Ok("unordered") => unordered().run(),
-        Ok("unordered with expected skips") => unordered().with_expected_skips(skips_of_unordered()).run(),
-        Ok("memory and unordered") => Suite::run_together([memory(), unordered()]),
-        Ok("unavailable once") => unavailable(1).run(),
-        Ok("always unavailable") => unavailable(usize::MAX).run(),
-        Ok("unordered with released skips") => {
-            let skips = skips_of_unordered().into_iter().filter(|case| !case.contains("an_idle_watch"));
-            unordered().with_expected_skips(skips).run()
-        }
-        Ok("with processes") => {
-            let service = Service::new(MemoryBackend::new).with_address("none");
-            let connect = |_: &str| Unordered(MemoryBackend::new(), Arc::default(), None);
-            Suite::new("with processes", service).with_processes(connect).with_time_scale(3.0).run()
-        }
-        Ok("printing") => printing().run(),
-        Ok("absent") => Suite::starting("absent", || Err::<fn() -> MemoryBackend, _>("no server")).run(),
-        Ok(other) => panic!("there is no suite {other}"),
+    match std::env::var(SUITE) {
+        Ok(name) => suites::run(&name),
         Err(_) => libtest_mimic::run(&Arguments::from_args(), tests()).exit_code(),
-    }
-}
-
-fn memory() -> Suite {
-    let store = MemoryBackend::new();
-    Suite::new("memory", move || store.clone())
-}
-
-/// An in-memory backend with the minimum of capabilities.
-fn unordered() -> Suite {
-    let store = MemoryBackend::new();
-    Suite::new("unordered", move || Unordered(store.clone(), Arc::default(), None))
-}
-
-fn unavailable(failures: usize) -> Suite {
-    let (store, failures) = (MemoryBackend::new(), Arc::new(Mutex::new(failures)));
-    Suite::new("a<b>", move || Unordered(store.clone(), Arc::clone(&failures), None))
-}
-
-fn printing() -> Suite {
-    let start = || {
-        let clock = Clock::tokio();
-        let store = MemoryBackend::with_clock(clock.clone());
-        Ok::<_, String>(move || Unordered(store.clone(), Arc::default(), Some(clock.clone())))
-    };
-    Suite::starting("printing", start).with_paused_time()
-}
-
-fn skips_of_unordered() -> Vec<String> {
-    let needs_more = |need: &lock_conformance::Need| need.is_of_the_backend();
-    cases().filter(|case| case.needs().iter().any(needs_more)).map(lock_conformance::Case::name).collect()
-}
-
-/// The store, the number of `inspect` calls that will still fail, and a clock if each acquire prints its time.
-#[derive(Clone, Debug)]
-struct Unordered(MemoryBackend, Arc<Mutex<usize>>, Option<Clock>);
-
-#[async_trait]
-impl Backend for Unordered {
-    fn capabilities(&self) -> Capabilities {
-        let mut minimal = Capabilities::new(Scope::Process, "nothing else fails");
-        minimal.ttl_change = lock_core::TtlChange::Fixed;
-        minimal
-    }
-
-    async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        if let Some(clock) = &self.2 {
-            println!("acquire at {:?}", clock.now());
-        }
-        self.0.try_acquire(claim).await
-    }
-
-    async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.0.extend(claim).await
-    }
-
-    async fn release(&self, claim: &Claim) -> Result<Release> {
-        self.0.release(claim).await
-    }
-
-    fn set_timeouts(&self, timeouts: Timeouts) {
-        if lock_conformance::is_asked_by_a_case() {
-            eprintln!("child: {timeouts:?}");
-        }
-    }
-
-    async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        let holder = self.0.inspect(name).await;
-        let mut failures = self.1.lock().unwrap();
-        if *failures == 0 {
-            return holder;
-        }
-        *failures -= 1;
-        Err(Error::new(ErrorKind::Unavailable, "<busy> & \"\u{ffff}\""))
     }
 }
 
