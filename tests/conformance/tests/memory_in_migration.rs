@@ -15,20 +15,29 @@ const TOKEN_OFFSET: u64 = 1000;
 /// The record of one switch, with an offset of 2 * 10^12.
 const SWITCHED: u64 = 10_002;
 
+const NOT_SWITCHED: u64 = 0;
+
+/// The service of the migration that has the faults.
+#[derive(Clone, Copy, PartialEq)]
+enum Faulty {
+    Old,
+    New,
+}
+
 fn main() -> ExitCode {
     let suites = [
-        ("faulty old service", false, 0),
-        ("faulty new service", true, 0),
-        ("faulty old service, switched", false, SWITCHED),
-        ("faulty new service, switched", true, SWITCHED),
+        ("faulty old service", Faulty::Old, NOT_SWITCHED),
+        ("faulty new service", Faulty::New, NOT_SWITCHED),
+        ("faulty old service, switched", Faulty::Old, SWITCHED),
+        ("faulty new service, switched", Faulty::New, SWITCHED),
     ];
-    Suite::run_together(suites.map(|(name, is_new_faulty, record)| {
-        let start = move || Ok::<_, String>(service(is_new_faulty, record));
+    Suite::run_together(suites.map(|(name, faulty_service, record)| {
+        let start = move || Ok::<_, String>(service(faulty_service, record));
         Suite::starting(name, start).with_paused_time().with_version(Suite::VERSION)
     }))
 }
 
-fn service(is_new_faulty: bool, record: u64) -> Service {
+fn service(faulty_service: Faulty, record: u64) -> Service {
     let stores = [(); 2].map(|()| MemoryBackend::with_clock(Clock::tokio()));
     let [healthy, faulty] = stores.clone();
     let name = LockName::new(format!("lockctl/migration/memory/{TOKEN_OFFSET}")).expect("the name is valid");
@@ -36,7 +45,7 @@ fn service(is_new_faulty: bool, record: u64) -> Service {
     assert!(raised.is_ready());
     let combine = move |faulty| {
         let mut services = [LockClient::builder(faulty), LockClient::builder(healthy.clone())];
-        if is_new_faulty {
+        if faulty_service == Faulty::New {
             services.reverse();
         }
         Migration::builder(services, "memory", TOKEN_OFFSET).expect("both have watermarks").into_backend()

@@ -24,7 +24,8 @@ fn main() -> ExitCode {
     let arguments = Arguments::from_args();
     let table = Arc::new(Mutex::new(Table::default()));
     let caught = flaws::all().enumerate().map(|(number, mutant)| {
-        let (table, name) = (Arc::clone(&table), format!("{}::is_caught_by::{}", mutant.flaw, mutant.case));
+        let table = Arc::clone(&table);
+        let name = format!("{}::is_caught_by::{}", mutant.flaw, mutant.case);
         Trial::test(name, move || {
             let unproved = table.lock().unwrap_or_else(PoisonError::into_inner).unproved();
             let catch = is_caught(mutant, &unproved)?;

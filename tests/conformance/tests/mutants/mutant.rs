@@ -130,7 +130,8 @@ impl Mutant {
     pub(crate) fn outcomes(&self, others: &BTreeSet<String>) -> Vec<(String, Outcome)> {
         let has_flaw = Arc::new(AtomicBool::new(true));
         let suite = suite(self.flaw, {
-            let (has_flaw, start) = (Arc::clone(&has_flaw), self.start);
+            let has_flaw = Arc::clone(&has_flaw);
+            let start = self.start;
             move || if has_flaw.swap(false, Ordering::Relaxed) { start() } else { memory() }
         });
         // The suite starts one service only to read its capabilities.

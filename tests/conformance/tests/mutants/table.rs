@@ -64,7 +64,8 @@ impl Table {
         let known = UNPROVED.iter().map(|&case| case.to_owned()).collect();
         let list =
             |cases: &mut dyn Iterator<Item = &String>| cases.map(|case| format!("\n  {case}")).collect::<String>();
-        let (new, stale) = (list(&mut unproved.difference(&known)), list(&mut known.difference(&unproved)));
+        let new = list(&mut unproved.difference(&known));
+        let stale = list(&mut known.difference(&unproved));
         if new.is_empty() && stale.is_empty() {
             return Ok(());
         }

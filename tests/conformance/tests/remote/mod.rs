@@ -39,12 +39,18 @@ pub(crate) fn remote_in<B: Backend>(
     // A restart breaks the requests in flight of every client.
     let restarts = watch::Sender::new(0_u64);
     let connect = {
-        let (store, restarts) = (store.clone(), restarts.clone());
+        let store = store.clone();
+        let restarts = restarts.clone();
         move || Remote::new(store.clone(), &restarts)
     };
-    let (opens, links) = ((connect.clone(), wrap.clone()), (connect, wrap));
-    let (evicted, inspected) = (store.clone(), store);
-    Service::new(move || opens.1(opens.0()))
+    let open = {
+        let connect = connect.clone();
+        let wrap = wrap.clone();
+        move || wrap(connect())
+    };
+    let evicted = store.clone();
+    let inspected = store;
+    Service::new(open)
         .with_evict(move |name| {
             let store = evicted.clone();
             async move {
@@ -55,16 +61,15 @@ pub(crate) fn remote_in<B: Backend>(
             let store = inspected.clone();
             async move {
                 let holder = store.inspect(&name).await.expect("the memory backend does not fail");
-                holder
-                    .map(|holder| Entry::new().with_remaining(holder.remaining.expect("the memory backend reports it")))
-                    .into_iter()
-                    .collect()
+                let Some(holder) = holder else { return Vec::new() };
+                let remaining = holder.remaining.expect("the memory backend reports it");
+                vec![Entry::new().with_remaining(remaining)]
             }
         })
         .with_link(move || {
-            let remote = links.0();
+            let remote = connect();
             let wire = Arc::clone(&remote.wire);
-            (links.1(remote), move |requested| {
+            (wrap(remote), move |requested| {
                 if let Some(network) = relay(requested) {
                     wire.send_modify(|wire| wire.set(network));
                 }
@@ -150,13 +155,14 @@ impl Remote {
             self.wire.send_modify(|wire| wire.connection += 1);
         }
         let (response_sender, response_receiver) = oneshot::channel();
-        let (memory, mut wire, connection) =
-            (self.memory.clone(), self.wire.subscribe(), self.wire.borrow().connection);
+        let memory = self.memory.clone();
+        let mut wire = self.wire.subscribe();
+        let connection = self.wire.borrow().connection;
         let mut broken = std::pin::pin!(self.broken(connection));
         tokio::spawn(async move {
-            if is_delivered(&mut wire, connection, false).await {
+            if is_delivered(&mut wire, connection, Message::Request).await {
                 let response = request(memory).await;
-                if is_delivered(&mut wire, connection, true).await {
+                if is_delivered(&mut wire, connection, Message::Response).await {
                     // The caller may have cancelled the call.
                     let _ = response_sender.send(response);
                 }
@@ -171,13 +177,14 @@ impl Remote {
 
     /// Runs a watch of the service over the network.
     async fn subscribe(&self, watch: impl Future<Output = ()>) {
-        let (mut wire, connection) = (self.wire.subscribe(), self.wire.borrow().connection);
-        if !is_delivered(&mut wire, connection, false).await {
+        let mut wire = self.wire.subscribe();
+        let connection = self.wire.borrow().connection;
+        if !is_delivered(&mut wire, connection, Message::Request).await {
             return std::future::pending().await;
         }
         let notified = async {
             watch.await;
-            if !is_delivered(&mut wire, connection, true).await {
+            if !is_delivered(&mut wire, connection, Message::Response).await {
                 std::future::pending().await
             }
         };
@@ -190,7 +197,8 @@ impl Remote {
 
     /// Completes when the connection breaks or is replaced. A connection that has lost responses cannot recover.
     async fn broken(&self, connection: u64) {
-        let (mut wire, mut restarts) = (self.wire.subscribe(), self.restarts.clone());
+        let mut wire = self.wire.subscribe();
+        let mut restarts = self.restarts.clone();
         restarts.mark_unchanged();
         let mut is_lossy = false;
         let disconnected = wire.wait_for(|wire| {
@@ -219,21 +227,28 @@ impl Remote {
     }
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Message {
+    Request,
+    Response,
+}
+
 /// Waits until the network delivers a request or a response. Returns `false` if it never will.
-async fn is_delivered(wire: &mut watch::Receiver<Wire>, connection: u64, is_response: bool) -> bool {
-    let blocked_since = (wire.borrow().state_of(connection) == Network::Silent).then(Instant::now);
+async fn is_delivered(wire: &mut watch::Receiver<Wire>, connection: u64, message: Message) -> bool {
+    let is_blocked = wire.borrow().state_of(connection) == Network::Silent;
+    let sent = Instant::now();
     let unblocked = wire.wait_for(|wire| wire.state_of(connection) != Network::Silent).await;
     let Ok(network) = unblocked.map(|wire| wire.state_of(connection)) else {
         return false;
     };
-    if let Some(sent) = blocked_since {
+    if is_blocked {
         // Deliver the oldest message last, as can happen with several connections.
         sleep(sent.elapsed() / 10).await;
     }
     match network {
         Network::Refused => false,
-        Network::RepliesLost => !is_response,
-        Network::Slow(delay) if is_response => {
+        Network::RepliesLost => message == Message::Request,
+        Network::Slow(delay) if message == Message::Response => {
             sleep(delay).await;
             true
         }
@@ -294,7 +309,8 @@ impl Backend for Remote {
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        let (prefix, after) = (prefix.to_owned(), after.cloned());
+        let prefix = prefix.to_owned();
+        let after = after.cloned();
         self.send(|memory| async move { memory.list(&prefix, after.as_ref()).await }).await
     }
 

@@ -24,7 +24,9 @@ pub(crate) const CONFORMING: &[(&str, Start)] = &[
 
 /// The first request of an instance takes longer than a short wait, as with Sentinel on a busy machine.
 #[derive(Clone, Default)]
-pub(crate) struct ConnectsSlowly(Arc<OnceCell<()>>);
+pub(crate) struct ConnectsSlowly {
+    connected: Arc<OnceCell<()>>,
+}
 
 #[async_trait]
 impl Flaw for ConnectsSlowly {
@@ -33,7 +35,7 @@ impl Flaw for ConnectsSlowly {
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.get_or_init(|| sleep(Duration::from_secs(1))).await;
+        self.connected.get_or_init(|| sleep(Duration::from_secs(1))).await;
         remote.try_acquire(claim).await
     }
 }
@@ -56,7 +58,9 @@ impl Flaw for IsOverloaded {
 
 /// Two of three watches return immediately. A spurious hint only costs one request.
 #[derive(Clone, Default)]
-struct WakesSpuriously(Arc<AtomicUsize>);
+struct WakesSpuriously {
+    watches: Arc<AtomicUsize>,
+}
 
 #[async_trait]
 impl Flaw for WakesSpuriously {
@@ -65,7 +69,7 @@ impl Flaw for WakesSpuriously {
     }
 
     async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
-        if self.0.fetch_add(1, Ordering::Relaxed) % 3 == 2 {
+        if self.watches.fetch_add(1, Ordering::Relaxed) % 3 == 2 {
             remote.watch(claim, what).await;
         }
     }

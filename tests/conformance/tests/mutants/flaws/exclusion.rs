@@ -51,12 +51,14 @@ impl Flaw for GrantsAlways {
 
 /// It uses one owner ID per connection, so a client's tasks have no mutual exclusion.
 #[derive(Clone, Default)]
-struct UsesOneOwnerPerClient(Option<OwnerId>);
+struct UsesOneOwnerPerClient {
+    owner: Option<OwnerId>,
+}
 
 impl UsesOneOwnerPerClient {
     fn with_client_owner(&self, claim: &Claim) -> Claim {
         let mut claim = claim.clone();
-        claim.owner = self.0.unwrap_or(claim.owner);
+        claim.owner = self.owner.unwrap_or(claim.owner);
         claim
     }
 }
@@ -64,7 +66,7 @@ impl UsesOneOwnerPerClient {
 #[async_trait]
 impl Flaw for UsesOneOwnerPerClient {
     fn new_instance(&self) -> Self {
-        Self(Some(OwnerId::random()))
+        Self { owner: Some(OwnerId::random()) }
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
@@ -207,9 +209,13 @@ struct UsesAHashAsTheName;
 
 impl Flaw for UsesAHashAsTheName {
     fn map_name(&self, name: &str) -> String {
-        let crc = name.bytes().fold(u32::MAX, |crc, byte| {
-            (0..8).fold(crc ^ u32::from(byte), |crc, _| (crc >> 1) ^ (0xedb8_8320 * (crc & 1)))
-        });
+        let mut crc = u32::MAX;
+        for byte in name.bytes() {
+            crc ^= u32::from(byte);
+            for _ in 0..8 {
+                crc = (crc >> 1) ^ (0xedb8_8320 * (crc & 1));
+            }
+        }
         format!("{crc:08x}")
     }
 }
@@ -245,28 +251,31 @@ impl Flaw for ReleasesByPrefix {
 
 /// The record stores its expiry by the writer's clock. A client deletes the record if its own clock is past that time.
 #[derive(Clone, Default)]
-struct ExpiresLocksByTheClientsClock(SharedState<HashMap<LockName, BootTime>>, Option<Clock>);
+struct ExpiresLocksByTheClientsClock {
+    expiries: SharedState<HashMap<LockName, BootTime>>,
+    clock: Option<Clock>,
+}
 
 impl ExpiresLocksByTheClientsClock {
     fn now(&self) -> BootTime {
-        self.1.as_ref().expect("new_instance sets the clock").now()
+        self.clock.as_ref().expect("new_instance sets the clock").now()
     }
 }
 
 #[async_trait]
 impl Flaw for ExpiresLocksByTheClientsClock {
     fn new_instance(&self) -> Self {
-        Self(self.0.clone(), Some(Clock::tokio()))
+        Self { expiries: self.expiries.clone(), clock: Some(Clock::tokio()) }
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        let has_expired = self.0.lock().get(&claim.name).is_some_and(|expiry| *expiry <= self.now());
+        let has_expired = self.expiries.lock().get(&claim.name).is_some_and(|expiry| *expiry <= self.now());
         if has_expired {
             remote.force_release(&claim.name, None).await?;
         }
         let attempt = remote.try_acquire(claim).await?;
         if let Attempt::Granted(grant) = &attempt {
-            self.0.lock().insert(claim.name.clone(), self.now() + grant.ttl);
+            self.expiries.lock().insert(claim.name.clone(), self.now() + grant.ttl);
         }
         Ok(attempt)
     }
@@ -274,7 +283,7 @@ impl Flaw for ExpiresLocksByTheClientsClock {
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
         let extension = remote.extend(claim).await?;
         if let Extension::Extended { ttl, .. } = &extension {
-            self.0.lock().insert(claim.name.clone(), self.now() + *ttl);
+            self.expiries.lock().insert(claim.name.clone(), self.now() + *ttl);
         }
         Ok(extension)
     }

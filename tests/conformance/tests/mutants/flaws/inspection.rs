@@ -62,20 +62,22 @@ impl Flaw for ShowsTheKeyForTheName {
 
 /// Reading a lock renews its lease.
 #[derive(Clone, Default)]
-struct ExtendsOnInspect(SharedState<HashMap<LockName, Claim>>);
+struct ExtendsOnInspect {
+    holders: SharedState<HashMap<LockName, Claim>>,
+}
 
 #[async_trait]
 impl Flaw for ExtendsOnInspect {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Granted(_)) {
-            self.0.lock().insert(claim.name.clone(), claim.clone());
+            self.holders.lock().insert(claim.name.clone(), claim.clone());
         }
         Ok(attempt)
     }
 
     async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
-        let last = self.0.lock().get(name).cloned();
+        let last = self.holders.lock().get(name).cloned();
         if let Some(claim) = last {
             remote.extend(&claim).await?;
         }
@@ -166,21 +168,23 @@ impl Flaw for HasAnUndeclaredMaximumTtl {
 
 /// It stores a copy of the expiry for `inspect`, and an extension does not update that copy.
 #[derive(Clone, Default)]
-struct ShowsTheOriginalExpiry(SharedState<HashMap<String, Instant>>);
+struct ShowsTheOriginalExpiry {
+    expiries: SharedState<HashMap<String, Instant>>,
+}
 
 #[async_trait]
 impl Flaw for ShowsTheOriginalExpiry {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         if let Attempt::Granted(grant) = &attempt {
-            self.0.lock().entry(claim.owner.to_string()).or_insert_with(|| Instant::now() + grant.ttl);
+            self.expiries.lock().entry(claim.owner.to_string()).or_insert_with(|| Instant::now() + grant.ttl);
         }
         Ok(attempt)
     }
 
     async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
         let holder = remote.inspect(name).await?;
-        let expiries = self.0.lock();
+        let expiries = self.expiries.lock();
         Ok(holder.map(|holder| match expiries.get(&holder.owner) {
             Some(expiry) => holder.with_remaining(expiry.saturating_duration_since(Instant::now())),
             None => holder,
@@ -216,26 +220,28 @@ impl Flaw for ListsOnePage {
 
 /// It lists all records, without checking their expiry.
 #[derive(Clone, Default)]
-struct ListsExpiredLocks(SharedState<HashMap<LockName, Claim>>);
+struct ListsExpiredLocks {
+    holders: SharedState<HashMap<LockName, Claim>>,
+}
 
 #[async_trait]
 impl Flaw for ListsExpiredLocks {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Granted(_)) {
-            self.0.lock().insert(claim.name.clone(), claim.clone());
+            self.holders.lock().insert(claim.name.clone(), claim.clone());
         }
         Ok(attempt)
     }
 
     async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
-        self.0.lock().retain(|_, holder| holder.owner != claim.owner);
+        self.holders.lock().retain(|_, holder| holder.owner != claim.owner);
         remote.release(claim).await
     }
 
     async fn list(&self, remote: &Remote, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         let mut page = remote.list(prefix, after).await?;
-        for (name, claim) in self.0.lock().iter().filter(|(name, _)| name.as_str().starts_with(prefix)) {
+        for (name, claim) in self.holders.lock().iter().filter(|(name, _)| name.as_str().starts_with(prefix)) {
             if after.is_none_or(|after| name > after) && page.items.iter().all(|holder| holder.name != *name) {
                 page.items.push(Holder::new(name.clone(), claim.owner.to_string()));
             }

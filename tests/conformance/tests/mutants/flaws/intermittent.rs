@@ -25,9 +25,25 @@ mutants! {
     MisreadsOneHolder: "elections::an_observer_starts_with_the_current_state",
 }
 
+/// Limits a flaw to its first opportunity.
+#[derive(Clone, Default)]
+struct OneShot {
+    has_fired: SharedState<bool>,
+}
+
+impl OneShot {
+    /// Returns `true` on the first call only.
+    fn fire(&self) -> bool {
+        let had_fired = replace(&mut *self.has_fired.lock(), true);
+        !had_fired
+    }
+}
+
 /// The first grant that is extended after a restart was not on disk.
 #[derive(Clone, Default)]
-struct ForgetsOneGrantInARestart(SharedState<bool>);
+struct ForgetsOneGrantInARestart {
+    has_restarted: SharedState<bool>,
+}
 
 #[async_trait]
 impl Flaw for ForgetsOneGrantInARestart {
@@ -37,7 +53,7 @@ impl Flaw for ForgetsOneGrantInARestart {
     }
 
     fn configure_service(&self, service: Service) -> Service {
-        let has_restarted = self.0.clone();
+        let has_restarted = self.has_restarted.clone();
         service.with_restart(move || {
             *has_restarted.lock() = true;
             async {}
@@ -45,7 +61,8 @@ impl Flaw for ForgetsOneGrantInARestart {
     }
 
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
-        if take(&mut *self.0.lock()) {
+        let is_first_after_restart = take(&mut *self.has_restarted.lock());
+        if is_first_after_restart {
             remote.release(claim).await?;
         }
         remote.extend(claim).await
@@ -54,7 +71,9 @@ impl Flaw for ForgetsOneGrantInARestart {
 
 /// After a restart, it grants the lock that it has lost, although it declares a lock delay.
 #[derive(Clone, Default)]
-struct SkipsItsLockDelay(SharedState<bool>);
+struct SkipsItsLockDelay {
+    has_restarted: SharedState<bool>,
+}
 
 #[async_trait]
 impl Flaw for SkipsItsLockDelay {
@@ -64,11 +83,11 @@ impl Flaw for SkipsItsLockDelay {
     }
 
     fn configure_service(&self, service: Service) -> Service {
-        ForgetsOneGrantInARestart(self.0.clone()).configure_service(service)
+        ForgetsOneGrantInARestart { has_restarted: self.has_restarted.clone() }.configure_service(service)
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        if *self.0.lock() {
+        if *self.has_restarted.lock() {
             remote.force_release(&claim.name, None).await?;
         }
         remote.try_acquire(claim).await
@@ -76,13 +95,15 @@ impl Flaw for SkipsItsLockDelay {
 }
 
 #[derive(Clone, Default)]
-struct ReportsOneFailedExtensionAsLost(SharedState<bool>);
+struct ReportsOneFailedExtensionAsLost {
+    once: OneShot,
+}
 
 #[async_trait]
 impl Flaw for ReportsOneFailedExtensionAsLost {
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
         match remote.extend(claim).await {
-            Err(_) if !replace(&mut *self.0.lock(), true) => Ok(Extension::Lost),
+            Err(_) if self.once.fire() => Ok(Extension::Lost),
             result => result,
         }
     }
@@ -90,13 +111,15 @@ impl Flaw for ReportsOneFailedExtensionAsLost {
 
 /// A reconnect starts a new session, which does not have the grant.
 #[derive(Clone, Default)]
-struct LosesOneGrantAfterAnOutage(SharedState<Option<LockName>>);
+struct LosesOneGrantAfterAnOutage {
+    first_failed: SharedState<Option<LockName>>,
+}
 
 #[async_trait]
 impl Flaw for LosesOneGrantAfterAnOutage {
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
         let result = remote.extend(claim).await;
-        let mut first_failed = self.0.lock();
+        let mut first_failed = self.first_failed.lock();
         match result {
             Ok(_) if first_failed.as_ref() == Some(&claim.name) => Ok(Extension::Lost),
             Ok(_) => result,
@@ -117,13 +140,15 @@ async fn hand_over(remote: &Remote, claim: &Claim) -> Result<Attempt> {
 
 /// The first contended attempt replaces the holder.
 #[derive(Clone, Default)]
-struct ReassignsOneLockOfASet(SharedState<bool>);
+struct ReassignsOneLockOfASet {
+    once: OneShot,
+}
 
 #[async_trait]
 impl Flaw for ReassignsOneLockOfASet {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         match remote.try_acquire(claim).await? {
-            Attempt::Contended(_) if !replace(&mut *self.0.lock(), true) => hand_over(remote, claim).await,
+            Attempt::Contended(_) if self.once.fire() => hand_over(remote, claim).await,
             attempt => Ok(attempt),
         }
     }
@@ -166,15 +191,17 @@ impl Flaw for ReassignsTheSecondTerm {
 
 /// The second refusal also deletes the holder's grant.
 #[derive(Clone, Default)]
-struct DropsTheSecondGrant(SharedState<usize>);
+struct DropsTheSecondGrant {
+    refusals: SharedState<usize>,
+}
 
 #[async_trait]
 impl Flaw for DropsTheSecondGrant {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Contended(_)) {
-            *self.0.lock() += 1;
-            if *self.0.lock() == 2 {
+            *self.refusals.lock() += 1;
+            if *self.refusals.lock() == 2 {
                 remote.force_release(&claim.name, None).await?;
                 sleep(Duration::from_millis(100)).await;
             }
@@ -184,13 +211,15 @@ impl Flaw for DropsTheSecondGrant {
 }
 
 #[derive(Clone, Default)]
-struct MisreadsOneHolder(SharedState<bool>);
+struct MisreadsOneHolder {
+    once: OneShot,
+}
 
 #[async_trait]
 impl Flaw for MisreadsOneHolder {
     async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
         match remote.inspect(name).await? {
-            Some(_) if !replace(&mut *self.0.lock(), true) => Err(Error::new(ErrorKind::Unexpected, "invalid record")),
+            Some(_) if self.once.fire() => Err(Error::new(ErrorKind::Unexpected, "invalid record")),
             holder => Ok(holder),
         }
     }

@@ -125,7 +125,8 @@ struct ReturnsTheFullTtlOnARetry;
 impl Flaw for ReturnsTheFullTtlOnARetry {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let holder = remote.inspect(&claim.name).await?;
-        match holder.filter(|holder| holder.owner == claim.owner.to_string()).and_then(|holder| holder.token) {
+        let own_grant = holder.filter(|holder| holder.owner == claim.owner.to_string());
+        match own_grant.and_then(|holder| holder.token) {
             Some(token) => Ok(Attempt::Granted(Grant::new(token, claim.ttl))),
             None => remote.try_acquire(claim).await,
         }
@@ -221,7 +222,9 @@ impl Flaw for NeverExpiresQueueEntries {
 
 /// All claims of a client share one session, which has the TTL of the first claim.
 #[derive(Clone, Default)]
-struct UsesOneTtlPerClient(SharedState<Option<Duration>>);
+struct UsesOneTtlPerClient {
+    session_ttl: SharedState<Option<Duration>>,
+}
 
 #[async_trait]
 impl Flaw for UsesOneTtlPerClient {
@@ -230,26 +233,30 @@ impl Flaw for UsesOneTtlPerClient {
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        let ttl = *self.0.lock().get_or_insert(claim.ttl);
+        let ttl = *self.session_ttl.lock().get_or_insert(claim.ttl);
         acquire_with_ttl(remote, claim, ttl).await
     }
 
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
-        let ttl = *self.0.lock().get_or_insert(claim.ttl);
+        let ttl = *self.session_ttl.lock().get_or_insert(claim.ttl);
         extend_with_ttl(remote, claim, ttl).await
     }
 }
 
 /// The lease starts when the queue entry was last renewed, but the grant reports the full TTL.
 #[derive(Clone, Default)]
-struct StartsTheLeaseWhileQueued(SharedState<HashMap<OwnerId, Instant>>);
+struct StartsTheLeaseWhileQueued {
+    last_requests: SharedState<HashMap<OwnerId, Instant>>,
+}
 
 #[async_trait]
 impl Flaw for StartsTheLeaseWhileQueued {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        let last_request = self.0.lock().insert(claim.owner, Instant::now());
-        let waited =
-            last_request.map(|last_request| last_request.elapsed()).filter(|_| claim.may_queue).unwrap_or_default();
+        let last_request = self.last_requests.lock().insert(claim.owner, Instant::now());
+        let waited = match last_request {
+            Some(last_request) if claim.may_queue => last_request.elapsed(),
+            _ => Duration::ZERO,
+        };
         match acquire_with_ttl(remote, claim, claim.ttl.saturating_sub(waited)).await? {
             // Renew the queue entry for the full TTL.
             Attempt::Contended(_) => remote.try_acquire(claim).await,
@@ -286,15 +293,20 @@ impl Flaw for RoundsTheTtlUp {
 
 /// It creates the record if there is none, and then sets the expiry without checking the owner.
 #[derive(Clone, Default)]
-struct ExtendsTheHolderOnARefusal(SharedState<HashMap<LockName, Claim>>);
+struct ExtendsTheHolderOnARefusal {
+    holders: SharedState<HashMap<LockName, Claim>>,
+}
 
 #[async_trait]
 impl Flaw for ExtendsTheHolderOnARefusal {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         let holder = match attempt {
-            Attempt::Granted(_) => self.0.lock().insert(claim.name.clone(), claim.clone()).and(None),
-            Attempt::Contended(_) => self.0.lock().get(&claim.name).cloned(),
+            Attempt::Granted(_) => {
+                self.holders.lock().insert(claim.name.clone(), claim.clone());
+                None
+            }
+            Attempt::Contended(_) => self.holders.lock().get(&claim.name).cloned(),
         };
         if let Some(holder) = holder {
             remote.extend(&with_ttl(&holder, claim.ttl)).await?;
@@ -305,12 +317,14 @@ impl Flaw for ExtendsTheHolderOnARefusal {
 
 /// A queue entry expires one TTL after its creation, even if the waiter retries.
 #[derive(Clone, Default)]
-struct NeverRenewsAQueueEntry(SharedState<HashMap<OwnerId, Instant>>);
+struct NeverRenewsAQueueEntry {
+    queued_at: SharedState<HashMap<OwnerId, Instant>>,
+}
 
 #[async_trait]
 impl Flaw for NeverRenewsAQueueEntry {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        let queued_at = *self.0.lock().entry(claim.owner).or_insert_with(Instant::now);
+        let queued_at = *self.queued_at.lock().entry(claim.owner).or_insert_with(Instant::now);
         let holder = remote.inspect(&claim.name).await?;
         let holds = holder.is_some_and(|holder| holder.owner == claim.owner.to_string());
         if claim.may_queue && !holds && queued_at.elapsed() > claim.ttl {
@@ -320,7 +334,7 @@ impl Flaw for NeverRenewsAQueueEntry {
     }
 
     async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
-        self.0.lock().remove(&claim.owner);
+        self.queued_at.lock().remove(&claim.owner);
         let mut leaving = claim.clone();
         leaving.unsure = false;
         remote.release(&leaving).await

@@ -37,13 +37,15 @@ impl Flaw for IgnoresTheOwnerOnRelease {
 
 /// The claims that one instance was granted.
 #[derive(Clone, Default)]
-struct Granted(SharedState<HashMap<OwnerId, Claim>>);
+struct Granted {
+    claims: SharedState<HashMap<OwnerId, Claim>>,
+}
 
 impl Granted {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Granted(_)) {
-            self.0.lock().insert(claim.owner, claim.clone());
+            self.claims.lock().insert(claim.owner, claim.clone());
         }
         Ok(attempt)
     }
@@ -51,7 +53,9 @@ impl Granted {
 
 /// All locks of a client share one session, and a release closes it.
 #[derive(Clone, Default)]
-struct ClosesTheSessionOnARelease(Granted);
+struct ClosesTheSessionOnARelease {
+    granted: Granted,
+}
 
 #[async_trait]
 impl Flaw for ClosesTheSessionOnARelease {
@@ -60,12 +64,12 @@ impl Flaw for ClosesTheSessionOnARelease {
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(remote, claim).await
+        self.granted.try_acquire(remote, claim).await
     }
 
     async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
         let released = remote.release(claim).await?;
-        let all = std::mem::take(&mut *self.0.0.lock());
+        let all = std::mem::take(&mut *self.granted.claims.lock());
         for claim in all.values() {
             remote.release(claim).await?;
         }
@@ -92,14 +96,16 @@ impl Flaw for ReleasesNonAtomically {
 
 /// It checks the record's owner, and updates the expiry in a separate request.
 #[derive(Clone, Default)]
-struct ExtendsNonAtomically(SharedState<HashMap<LockName, Claim>>);
+struct ExtendsNonAtomically {
+    holders: SharedState<HashMap<LockName, Claim>>,
+}
 
 #[async_trait]
 impl Flaw for ExtendsNonAtomically {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Granted(_)) {
-            self.0.lock().insert(claim.name.clone(), claim.clone());
+            self.holders.lock().insert(claim.name.clone(), claim.clone());
         }
         Ok(attempt)
     }
@@ -109,7 +115,7 @@ impl Flaw for ExtendsNonAtomically {
         if holder.is_none_or(|holder| holder.owner != claim.owner.to_string()) {
             return Ok(Extension::Lost);
         }
-        let mut current_holder = self.0.lock().get(&claim.name).unwrap_or(claim).clone();
+        let mut current_holder = self.holders.lock().get(&claim.name).unwrap_or(claim).clone();
         current_holder.ttl = claim.ttl;
         remote.extend(&current_holder).await
     }
@@ -117,7 +123,9 @@ impl Flaw for ExtendsNonAtomically {
 
 /// All locks of a client share one session, which it closes when it detects the loss of one of them.
 #[derive(Clone, Default)]
-struct ClosesTheSessionOnALoss(Granted);
+struct ClosesTheSessionOnALoss {
+    granted: Granted,
+}
 
 #[async_trait]
 impl Flaw for ClosesTheSessionOnALoss {
@@ -126,13 +134,13 @@ impl Flaw for ClosesTheSessionOnALoss {
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(remote, claim).await
+        self.granted.try_acquire(remote, claim).await
     }
 
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
         let extension = remote.extend(claim).await?;
         if extension == Extension::Lost {
-            let all = std::mem::take(&mut *self.0.0.lock());
+            let all = std::mem::take(&mut *self.granted.claims.lock());
             for claim in all.values() {
                 remote.release(claim).await?;
             }
@@ -157,21 +165,25 @@ impl Flaw for KeepsTheQueueEntryOnARelease {
 
 /// The waiters in the queue.
 #[derive(Clone, Default)]
-struct Waiting(SharedState<Vec<Claim>>);
+struct Waiting {
+    claims: SharedState<Vec<Claim>>,
+}
 
 impl Waiting {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         let waits = claim.may_queue && matches!(attempt, Attempt::Contended(_));
-        let mut waiting = self.0.lock();
+        let mut waiting = self.claims.lock();
         waiting.retain(|waiter| waiter.owner != claim.owner);
-        waiting.extend(waits.then(|| claim.clone()));
+        if waits {
+            waiting.push(claim.clone());
+        }
         Ok(attempt)
     }
 
     /// Deletes the lock's queue.
     async fn delete_queue(&self, remote: &Remote, name: &LockName) -> Result<()> {
-        let removed: Vec<_> = self.0.lock().extract_if(.., |waiter| waiter.name == *name).collect();
+        let removed: Vec<_> = self.claims.lock().extract_if(.., |waiter| waiter.name == *name).collect();
         for mut waiter in removed {
             waiter.unsure = false;
             remote.release(&waiter).await?;
@@ -182,18 +194,20 @@ impl Waiting {
 
 /// The queue is one record, which any waiter deletes when it leaves.
 #[derive(Clone, Default)]
-struct DeletesTheQueueOnARelease(Waiting);
+struct DeletesTheQueueOnARelease {
+    waiting: Waiting,
+}
 
 #[async_trait]
 impl Flaw for DeletesTheQueueOnARelease {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(remote, claim).await
+        self.waiting.try_acquire(remote, claim).await
     }
 
     async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
-        let waits = self.0.0.lock().iter().any(|waiter| waiter.owner == claim.owner);
+        let waits = self.waiting.claims.lock().iter().any(|waiter| waiter.owner == claim.owner);
         if waits {
-            self.0.delete_queue(remote, &claim.name).await?;
+            self.waiting.delete_queue(remote, &claim.name).await?;
         }
         remote.release(claim).await
     }
@@ -201,17 +215,19 @@ impl Flaw for DeletesTheQueueOnARelease {
 
 /// A force-release deletes everything that the service stores for the name.
 #[derive(Clone, Default)]
-struct DeletesTheQueueOnAForceRelease(Waiting);
+struct DeletesTheQueueOnAForceRelease {
+    waiting: Waiting,
+}
 
 #[async_trait]
 impl Flaw for DeletesTheQueueOnAForceRelease {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(remote, claim).await
+        self.waiting.try_acquire(remote, claim).await
     }
 
     async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let released = remote.force_release(name, only).await?;
-        self.0.delete_queue(remote, name).await?;
+        self.waiting.delete_queue(remote, name).await?;
         Ok(released)
     }
 }
@@ -253,7 +269,9 @@ impl Flaw for IgnoresTheTokenOnAForceRelease {
 
 /// Each instance caches its grants, and trusts the cache over the service's response.
 #[derive(Clone, Default)]
-struct TrustsItsCachedGrants(Granted);
+struct TrustsItsCachedGrants {
+    granted: Granted,
+}
 
 #[async_trait]
 impl Flaw for TrustsItsCachedGrants {
@@ -262,11 +280,11 @@ impl Flaw for TrustsItsCachedGrants {
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(remote, claim).await
+        self.granted.try_acquire(remote, claim).await
     }
 
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
-        let is_cached = self.0.0.lock().contains_key(&claim.owner);
+        let is_cached = self.granted.claims.lock().contains_key(&claim.owner);
         match remote.extend(claim).await? {
             Extension::Lost if is_cached => Ok(Extension::extended(claim.ttl)),
             extension => Ok(extension),
@@ -274,7 +292,7 @@ impl Flaw for TrustsItsCachedGrants {
     }
 
     async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
-        self.0.0.lock().remove(&claim.owner);
+        self.granted.claims.lock().remove(&claim.owner);
         remote.release(claim).await
     }
 }

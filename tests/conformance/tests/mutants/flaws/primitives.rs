@@ -45,20 +45,22 @@ impl Flaw for KeepsTheGate {
 
 /// It reports the newest entry of the queue as the holder.
 #[derive(Clone, Default)]
-struct ShowsAWaiter(SharedState<HashMap<LockName, About>>);
+struct ShowsAWaiter {
+    newest_waiters: SharedState<HashMap<LockName, About>>,
+}
 
 #[async_trait]
 impl Flaw for ShowsAWaiter {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         if claim.may_queue {
-            self.0.lock().insert(claim.name.clone(), claim.about.clone());
+            self.newest_waiters.lock().insert(claim.name.clone(), claim.about.clone());
         }
         remote.try_acquire(claim).await
     }
 
     async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
         let holder = remote.inspect(name).await?;
-        Ok(match self.0.lock().get(name) {
+        Ok(match self.newest_waiters.lock().get(name) {
             Some(newest) => holder.map(|holder| holder.with_about(newest)),
             None => holder,
         })

@@ -20,10 +20,17 @@ mutants! {
     RequeuesOnEachRetry: "7_no_trace::waiters_are_served_in_order",
 }
 
-/// Returns the claim with `may_queue` changed.
-fn queueing(claim: &Claim, may_queue: bool) -> Claim {
+/// Returns the claim with `may_queue` set.
+fn queueing(claim: &Claim) -> Claim {
     let mut claim = claim.clone();
-    claim.may_queue = may_queue;
+    claim.may_queue = true;
+    claim
+}
+
+/// Returns the claim with `may_queue` cleared.
+fn not_queueing(claim: &Claim) -> Claim {
+    let mut claim = claim.clone();
+    claim.may_queue = false;
     claim
 }
 
@@ -34,25 +41,30 @@ struct QueuesEveryClaim;
 #[async_trait]
 impl Flaw for QueuesEveryClaim {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        remote.try_acquire(&queueing(claim, true)).await
+        remote.try_acquire(&queueing(claim)).await
     }
 }
 
 /// It writes the claim's metadata before it knows whether the claim is granted.
 #[derive(Clone, Default)]
-struct OverwritesTheHoldersMetadata(SharedState<HashMap<LockName, About>>);
+struct OverwritesTheHoldersMetadata {
+    metadata: SharedState<HashMap<LockName, About>>,
+}
 
 #[async_trait]
 impl Flaw for OverwritesTheHoldersMetadata {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.lock().insert(claim.name.clone(), claim.about.clone());
+        self.metadata.lock().insert(claim.name.clone(), claim.about.clone());
         remote.try_acquire(claim).await
     }
 
     async fn inspect(&self, remote: &Remote, name: &LockName) -> Result<Option<Holder>> {
         let holder = remote.inspect(name).await?;
-        let metadata = self.0.lock();
-        Ok(holder.map(|holder| metadata.get(name).iter().fold(holder, |holder, about| holder.with_about(about))))
+        let metadata = self.metadata.lock();
+        Ok(match metadata.get(name) {
+            Some(about) => holder.map(|holder| holder.with_about(about)),
+            None => holder,
+        })
     }
 }
 
@@ -63,9 +75,10 @@ struct QueuesATryBriefly;
 #[async_trait]
 impl Flaw for QueuesATryBriefly {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        let attempt = remote.try_acquire(&queueing(claim, true)).await?;
+        let attempt = remote.try_acquire(&queueing(claim)).await?;
         if matches!(attempt, Attempt::Contended(_)) && !claim.may_queue {
-            let (remote, claim) = (remote.clone(), claim.clone());
+            let remote = remote.clone();
+            let claim = claim.clone();
             tokio::spawn(async move {
                 sleep(Duration::from_millis(20)).await;
                 remote.release(&claim).await
@@ -92,18 +105,20 @@ impl Flaw for LetsATryOvertake {
 
 /// Its queue is a stack.
 #[derive(Clone, Default)]
-struct ServesTheLastFirst(SharedState<Vec<(LockName, OwnerId)>>);
+struct ServesTheLastFirst {
+    waiters: SharedState<Vec<(LockName, OwnerId)>>,
+}
 
 #[async_trait]
 impl Flaw for ServesTheLastFirst {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let own = (claim.name.clone(), claim.owner);
-        let last = self.0.lock().iter().rfind(|waiter| waiter.0 == claim.name).cloned();
+        let last = self.waiters.lock().iter().rfind(|(name, _)| *name == claim.name).cloned();
         if last.is_some_and(|last| last != own) && remote.inspect(&claim.name).await?.is_none() {
             return Ok(Attempt::Contended(Contention::new()));
         }
-        let attempt = remote.try_acquire(&queueing(claim, false)).await?;
-        let mut waiting = self.0.lock();
+        let attempt = remote.try_acquire(&not_queueing(claim)).await?;
+        let mut waiting = self.waiters.lock();
         match attempt {
             Attempt::Granted(_) => waiting.retain(|waiter| *waiter != own),
             Attempt::Contended(_) if claim.may_queue && !waiting.contains(&own) => waiting.push(own),
@@ -113,7 +128,7 @@ impl Flaw for ServesTheLastFirst {
     }
 
     async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
-        self.0.lock().retain(|waiter| waiter.1 != claim.owner);
+        self.waiters.lock().retain(|(_, owner)| *owner != claim.owner);
         remote.release(claim).await
     }
 }

@@ -68,7 +68,9 @@ impl Flaw for ChangesOwnerWhenInDoubt {
 
 /// Each instance keeps a list of its grants, and adds to it only when the response arrives.
 #[derive(Clone, Default)]
-struct KnowsOnlyAcknowledgedGrants(SharedState<HashSet<OwnerId>>);
+struct KnowsOnlyAcknowledgedGrants {
+    acknowledged: SharedState<HashSet<OwnerId>>,
+}
 
 #[async_trait]
 impl Flaw for KnowsOnlyAcknowledgedGrants {
@@ -77,12 +79,12 @@ impl Flaw for KnowsOnlyAcknowledgedGrants {
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        let is_known = self.0.lock().contains(&claim.owner);
+        let is_known = self.acknowledged.lock().contains(&claim.owner);
         if !is_known && holds(remote, claim).await? {
             return Ok(Attempt::Contended(Contention::new()));
         }
         let attempt = remote.try_acquire(claim).await?;
-        self.0.lock().insert(claim.owner);
+        self.acknowledged.lock().insert(claim.owner);
         Ok(attempt)
     }
 }
@@ -209,7 +211,8 @@ struct AcquiresAfterTheRelease;
 #[async_trait]
 impl Flaw for AcquiresAfterTheRelease {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        let (remote, claim) = (remote.clone(), claim.clone());
+        let remote = remote.clone();
+        let claim = claim.clone();
         let delayed = tokio::spawn(async move {
             sleep(Duration::from_millis(20)).await;
             remote.try_acquire(&claim).await
@@ -235,17 +238,19 @@ impl Flaw for LeavesNoTombstone {
 
 /// It extends with a compare-and-swap, and assumes that any conflict means that another client has the lock.
 #[derive(Clone, Default)]
-struct ReportsAConcurrentExtensionAsLost(SharedState<u64>);
+struct ReportsAConcurrentExtensionAsLost {
+    version: SharedState<u64>,
+}
 
 #[async_trait]
 impl Flaw for ReportsAConcurrentExtensionAsLost {
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
-        let version = *self.0.lock();
+        let version = *self.version.lock();
         remote.inspect(&claim.name).await?;
-        if *self.0.lock() != version {
+        if *self.version.lock() != version {
             return Ok(Extension::Lost);
         }
-        *self.0.lock() += 1;
+        *self.version.lock() += 1;
         remote.extend(claim).await
     }
 }

@@ -44,7 +44,8 @@ impl Flaw for RetriesInTheBackground {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Contended(_)) && claim.may_queue {
-            let (remote, claim) = (remote.clone(), claim.clone());
+            let remote = remote.clone();
+            let claim = claim.clone();
             tokio::spawn(async move {
                 for _ in 0..10 {
                     sleep(claim.ttl / 3).await;
@@ -65,7 +66,8 @@ impl Flaw for ExtendsInTheBackground {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         if matches!(attempt, Attempt::Granted(_)) {
-            let (remote, claim) = (remote.clone(), claim.clone());
+            let remote = remote.clone();
+            let claim = claim.clone();
             tokio::spawn(async move {
                 while let Ok(Extension::Extended { .. }) = remote.extend(&claim).await {
                     sleep(claim.ttl / 3).await;
@@ -78,16 +80,18 @@ impl Flaw for ExtendsInTheBackground {
 
 /// Its connections belong to the runtime on which it was constructed.
 #[derive(Clone, Default)]
-struct RequiresARuntimeAtConstruction(Option<Handle>);
+struct RequiresARuntimeAtConstruction {
+    runtime: Option<Handle>,
+}
 
 #[async_trait]
 impl Flaw for RequiresARuntimeAtConstruction {
     fn new_instance(&self) -> Self {
-        Self(Handle::try_current().ok())
+        Self { runtime: Handle::try_current().ok() }
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        match &self.0 {
+        match &self.runtime {
             Some(_) => remote.try_acquire(claim).await,
             None => Err(Error::new(ErrorKind::Unavailable, "there was no runtime to connect on")),
         }
@@ -96,16 +100,19 @@ impl Flaw for RequiresARuntimeAtConstruction {
 
 /// It declares the limits of whichever server it has connected to.
 #[derive(Clone, Default)]
-struct ReportsCapabilitiesPerServer(Arc<AtomicU32>, Duration);
+struct ReportsCapabilitiesPerServer {
+    instances: Arc<AtomicU32>,
+    ttl_min: Duration,
+}
 
 impl Flaw for ReportsCapabilitiesPerServer {
     fn new_instance(&self) -> Self {
-        let server = self.0.fetch_add(1, Ordering::Relaxed);
-        Self(Arc::clone(&self.0), Duration::from_millis(10) * (server + 1))
+        let server = self.instances.fetch_add(1, Ordering::Relaxed);
+        Self { instances: Arc::clone(&self.instances), ttl_min: Duration::from_millis(10) * (server + 1) }
     }
 
     fn capabilities(&self, mut capabilities: Capabilities) -> Capabilities {
-        capabilities.ttl_min = self.1;
+        capabilities.ttl_min = self.ttl_min;
         capabilities
     }
 }

@@ -99,17 +99,19 @@ impl Flaw for ReleasesWithoutReadingTheLock {
 
 /// Each reader overwrites the expiry of the whole lock.
 #[derive(Clone, Default)]
-struct ExpiresAllWithTheNewestReader(SharedState<HashMap<LockName, Instant>>);
+struct ExpiresAllWithTheNewestReader {
+    expiries: SharedState<HashMap<LockName, Instant>>,
+}
 
 #[async_trait]
 impl Flaw for ExpiresAllWithTheNewestReader {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        let has_expired = self.0.lock().get(&claim.name).is_some_and(|expiry| *expiry <= Instant::now());
+        let has_expired = self.expiries.lock().get(&claim.name).is_some_and(|expiry| *expiry <= Instant::now());
         if has_expired && is_shared(remote, &claim.name).await? {
             remote.force_release(&claim.name, None).await?;
         }
         if claim.mode == Mode::Shared {
-            self.0.lock().insert(claim.name.clone(), Instant::now() + claim.ttl);
+            self.expiries.lock().insert(claim.name.clone(), Instant::now() + claim.ttl);
         }
         remote.try_acquire(claim).await
     }
@@ -117,17 +119,19 @@ impl Flaw for ExpiresAllWithTheNewestReader {
 
 /// An extension renews every reader, including dead ones.
 #[derive(Clone, Default)]
-struct ExtendsAllReaders(SharedState<Vec<Claim>>);
+struct ExtendsAllReaders {
+    readers: SharedState<Vec<Claim>>,
+}
 
 #[async_trait]
 impl Flaw for ExtendsAllReaders {
     async fn try_acquire_shared(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.lock().push(claim.clone());
+        self.readers.lock().push(claim.clone());
         remote.try_acquire_shared(claim).await
     }
 
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
-        let readers = self.0.lock().clone();
+        let readers = self.readers.lock().clone();
         for reader in readers.iter().filter(|reader| reader.name == claim.name) {
             remote.extend(reader).await?;
         }
@@ -152,35 +156,39 @@ impl Flaw for KeepsTheLongestTtl {
 
 /// A force-release leaves the list of readers, and an extension reads only that.
 #[derive(Clone, Default)]
-struct ExtendsWithoutReadingTheLock(SharedState<HashSet<String>>);
+struct ExtendsWithoutReadingTheLock {
+    stale_readers: SharedState<HashSet<String>>,
+}
 
 #[async_trait]
 impl Flaw for ExtendsWithoutReadingTheLock {
     async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let readers = remote.holders(name).await?.into_iter().filter(|holder| holder.mode == Mode::Shared);
-        self.0.lock().extend(readers.map(|reader| reader.owner));
+        self.stale_readers.lock().extend(readers.map(|reader| reader.owner));
         remote.force_release(name, only).await
     }
 
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
-        let is_listed = self.0.lock().contains(&claim.owner.to_string());
+        let is_listed = self.stale_readers.lock().contains(&claim.owner.to_string());
         if is_listed { Ok(Extension::extended(claim.ttl)) } else { remote.extend(claim).await }
     }
 }
 
 /// A force-release leaves the list of readers, which becomes valid again when the lock is next shared.
 #[derive(Clone, Default)]
-struct ReusesStaleReaders(ExtendsWithoutReadingTheLock);
+struct ReusesStaleReaders {
+    inner: ExtendsWithoutReadingTheLock,
+}
 
 #[async_trait]
 impl Flaw for ReusesStaleReaders {
     async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.0.force_release(remote, name, only).await
+        self.inner.force_release(remote, name, only).await
     }
 
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
         if is_shared(remote, &claim.name).await? {
-            self.0.extend(remote, claim).await
+            self.inner.extend(remote, claim).await
         } else {
             remote.extend(claim).await
         }
@@ -193,7 +201,11 @@ struct LeavesNoTombstoneForAReader;
 #[async_trait]
 impl Flaw for LeavesNoTombstoneForAReader {
     async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
-        remote.release(&changed(claim, |claim| claim.unsure &= claim.mode == Mode::Exclusive)).await
+        let mut claim = claim.clone();
+        if claim.mode != Mode::Exclusive {
+            claim.unsure = false;
+        }
+        remote.release(&claim).await
     }
 }
 
@@ -280,6 +292,7 @@ struct ForceReleasesAllReadersForOneToken;
 impl Flaw for ForceReleasesAllReadersForOneToken {
     async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let has_token = remote.holders(name).await?.iter().any(|holder| holder.token == only);
-        remote.force_release(name, only.filter(|_| !has_token)).await
+        let only = if has_token { None } else { only };
+        remote.force_release(name, only).await
     }
 }

@@ -25,42 +25,49 @@ struct IgnoresAWaitingWriter;
 impl Flaw for IgnoresAWaitingWriter {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let mut claim = claim.clone();
-        claim.may_queue &= remote.inspect(&claim.name).await?.is_none_or(|holder| holder.mode == Mode::Exclusive);
+        let holder = remote.inspect(&claim.name).await?;
+        if holder.is_some_and(|holder| holder.mode != Mode::Exclusive) {
+            claim.may_queue = false;
+        }
         remote.try_acquire(&claim).await
     }
 }
 
 /// Records the lock of each waiting writer.
 #[derive(Clone, Default)]
-struct WaitingWriters(SharedState<HashMap<OwnerId, LockName>>);
+struct WaitingWriters {
+    locks: SharedState<HashMap<OwnerId, LockName>>,
+}
 
 impl WaitingWriters {
     fn block(&self, claim: &Claim) -> bool {
-        claim.mode == Mode::Shared && self.0.lock().values().any(|name| *name == claim.name)
+        claim.mode == Mode::Shared && self.locks.lock().values().any(|name| *name == claim.name)
     }
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
         if claim.mode == Mode::Exclusive && claim.may_queue && matches!(attempt, Attempt::Contended(_)) {
-            self.0.lock().insert(claim.owner, claim.name.clone());
+            self.locks.lock().insert(claim.owner, claim.name.clone());
         } else {
-            self.0.lock().remove(&claim.owner);
+            self.locks.lock().remove(&claim.owner);
         }
         Ok(attempt)
     }
 }
 
 #[derive(Clone, Default)]
-struct StopsExtensionsForAWaitingWriter(WaitingWriters);
+struct StopsExtensionsForAWaitingWriter {
+    writers: WaitingWriters,
+}
 
 #[async_trait]
 impl Flaw for StopsExtensionsForAWaitingWriter {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.0.try_acquire(remote, claim).await
+        self.writers.try_acquire(remote, claim).await
     }
 
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
-        if self.0.block(claim) { Ok(Extension::Lost) } else { remote.extend(claim).await }
+        if self.writers.block(claim) { Ok(Extension::Lost) } else { remote.extend(claim).await }
     }
 }
 
@@ -77,26 +84,34 @@ impl Flaw for KeepsTheEntryOfAWriterThatGaveUp {
 
 /// A reader waits for every writer in the queue, even one behind it.
 #[derive(Clone, Default)]
-struct WaitsForALaterWriter(WaitingWriters);
+struct WaitsForALaterWriter {
+    writers: WaitingWriters,
+}
 
 #[async_trait]
 impl Flaw for WaitsForALaterWriter {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        if self.0.block(claim) {
+        if self.writers.block(claim) {
             return Ok(Attempt::Contended(Contention::new()));
         }
-        self.0.try_acquire(remote, claim).await
+        self.writers.try_acquire(remote, claim).await
     }
 }
 
 #[derive(Clone, Default)]
-struct NotifiesOnlyOneReader(SharedState<HashSet<LockName>>);
+struct NotifiesOnlyOneReader {
+    notified: SharedState<HashSet<LockName>>,
+}
 
 #[async_trait]
 impl Flaw for NotifiesOnlyOneReader {
     async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
         remote.watch(claim, what).await;
-        if claim.mode == Mode::Shared && !self.0.lock().insert(claim.name.clone()) {
+        if claim.mode != Mode::Shared {
+            return;
+        }
+        let is_first_reader = self.notified.lock().insert(claim.name.clone());
+        if !is_first_reader {
             pending().await
         }
     }

@@ -50,7 +50,9 @@ impl Flaw for ReturnsAConstantToken {
 
 /// Each instance has its own counter.
 #[derive(Clone, Default)]
-struct CountsInEachClient(SharedState<HashMap<OwnerId, u64>>);
+struct CountsInEachClient {
+    tokens: SharedState<HashMap<OwnerId, u64>>,
+}
 
 #[async_trait]
 impl Flaw for CountsInEachClient {
@@ -60,7 +62,7 @@ impl Flaw for CountsInEachClient {
 
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
         let attempt = remote.try_acquire(claim).await?;
-        let mut counted = self.0.lock();
+        let mut counted = self.tokens.lock();
         let next = counted.len() as u64 + 1;
         with_token(attempt, |_| *counted.entry(claim.owner).or_insert(next))
     }
@@ -68,7 +70,9 @@ impl Flaw for CountsInEachClient {
 
 /// One counter per name, which can be lost.
 #[derive(Clone, Default)]
-struct Counters(SharedState<HashMap<LockName, Counter>>);
+struct Counters {
+    by_name: SharedState<HashMap<LockName, Counter>>,
+}
 
 #[derive(Clone, Default)]
 struct Counter {
@@ -80,7 +84,7 @@ struct Counter {
 impl Counters {
     /// Returns the number of owners that the name has had. The count may be lost when a grant ends.
     fn token_for(&self, claim: &Claim, outlives_its_grant: bool) -> u64 {
-        let mut counters = self.0.lock();
+        let mut counters = self.by_name.lock();
         let counter = counters.entry(claim.name.clone()).or_default();
         if counter.owner != Some(claim.owner) {
             let before = if counter.outlives_its_grant { counter.count } else { 0 };
@@ -91,59 +95,65 @@ impl Counters {
 
     /// Sets whether the name's counter outlives the current grant.
     fn set(&self, name: &LockName, outlives_its_grant: bool) {
-        self.0.lock().entry(name.clone()).or_default().outlives_its_grant = outlives_its_grant;
+        self.by_name.lock().entry(name.clone()).or_default().outlives_its_grant = outlives_its_grant;
     }
 }
 
 /// The counter is part of the lock's record. It survives a release, but not the record's expiry.
 #[derive(Clone, Default)]
-struct LosesTheCounterOnExpiry(Counters);
+struct LosesTheCounterOnExpiry {
+    counters: Counters,
+}
 
 #[async_trait]
 impl Flaw for LosesTheCounterOnExpiry {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(remote.try_acquire(claim).await?, |_| self.0.token_for(claim, false))
+        with_token(remote.try_acquire(claim).await?, |_| self.counters.token_for(claim, false))
     }
 
     async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
-        self.0.set(&claim.name, true);
+        self.counters.set(&claim.name, true);
         remote.release(claim).await
     }
 
     async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.0.set(name, true);
+        self.counters.set(name, true);
         remote.force_release(name, only).await
     }
 }
 
 /// The counter is part of the lock's record, which a force-release deletes.
 #[derive(Clone, Default)]
-struct LosesTheCounterOnAForceRelease(Counters);
+struct LosesTheCounterOnAForceRelease {
+    counters: Counters,
+}
 
 #[async_trait]
 impl Flaw for LosesTheCounterOnAForceRelease {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(remote.try_acquire(claim).await?, |_| self.0.token_for(claim, true))
+        with_token(remote.try_acquire(claim).await?, |_| self.counters.token_for(claim, true))
     }
 
     async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.0.set(name, false);
+        self.counters.set(name, false);
         remote.force_release(name, only).await
     }
 }
 
 /// It uses the record's latest revision instead of its first, so each extension increases the token.
 #[derive(Clone, Default)]
-struct UsesTheLatestRevisionAsTheToken(Arc<AtomicU64>);
+struct UsesTheLatestRevisionAsTheToken {
+    extensions: Arc<AtomicU64>,
+}
 
 #[async_trait]
 impl Flaw for UsesTheLatestRevisionAsTheToken {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(remote.try_acquire(claim).await?, |token| token + self.0.load(Ordering::Relaxed))
+        with_token(remote.try_acquire(claim).await?, |token| token + self.extensions.load(Ordering::Relaxed))
     }
 
     async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
-        self.0.fetch_add(1, Ordering::Relaxed);
+        self.extensions.fetch_add(1, Ordering::Relaxed);
         remote.extend(claim).await
     }
 }
@@ -175,12 +185,14 @@ impl Flaw for ForgetsTheTokenSeen {
 
 /// It recognizes a previous owner, and returns the same token again.
 #[derive(Clone, Default)]
-struct ReusesAnOwnersToken(SharedState<HashMap<OwnerId, u64>>);
+struct ReusesAnOwnersToken {
+    tokens: SharedState<HashMap<OwnerId, u64>>,
+}
 
 #[async_trait]
 impl Flaw for ReusesAnOwnersToken {
     async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        with_token(remote.try_acquire(claim).await?, |token| *self.0.lock().entry(claim.owner).or_insert(token))
+        with_token(remote.try_acquire(claim).await?, |token| *self.tokens.lock().entry(claim.owner).or_insert(token))
     }
 }
 

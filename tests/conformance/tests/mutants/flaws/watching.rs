@@ -90,14 +90,18 @@ impl Flaw for ReadsBeforeSubscribing {
 
 /// All watches of an instance share one stream, and the first one that is cancelled closes it.
 #[derive(Clone, Default)]
-struct ClosesTheSharedStream(Arc<AtomicBool>);
+struct ClosesTheSharedStream {
+    is_closed: Arc<AtomicBool>,
+}
 
 /// A pending watch. Dropping it before it has returned closes the stream.
-struct Subscription<'a>(Option<&'a AtomicBool>);
+struct Subscription<'a> {
+    close_on_drop: Option<&'a AtomicBool>,
+}
 
 impl Drop for Subscription<'_> {
     fn drop(&mut self) {
-        if let Some(closed) = self.0 {
+        if let Some(closed) = self.close_on_drop {
             closed.store(true, Ordering::Relaxed);
         }
     }
@@ -110,12 +114,12 @@ impl Flaw for ClosesTheSharedStream {
     }
 
     async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
-        let mut subscription = Subscription(Some(&self.0));
+        let mut subscription = Subscription { close_on_drop: Some(&self.is_closed) };
         remote.watch(claim, what).await;
-        if self.0.load(Ordering::Relaxed) {
+        if self.is_closed.load(Ordering::Relaxed) {
             pending().await
         }
-        subscription.0 = None;
+        subscription.close_on_drop = None;
     }
 }
 
@@ -134,19 +138,21 @@ impl Flaw for WatchesOnlyTheLock {
 
 /// The service's watch fires once. The backend does not subscribe again if that release was another waiter's turn.
 #[derive(Clone, Default)]
-struct SubscribesToOneRelease(Arc<AtomicU64>);
+struct SubscribesToOneRelease {
+    releases: Arc<AtomicU64>,
+}
 
 #[async_trait]
 impl Flaw for SubscribesToOneRelease {
     async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
-        self.0.fetch_add(1, Ordering::Relaxed);
+        self.releases.fetch_add(1, Ordering::Relaxed);
         remote.release(claim).await
     }
 
     async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
-        let before = self.0.load(Ordering::Relaxed);
+        let before = self.releases.load(Ordering::Relaxed);
         remote.watch(claim, what).await;
-        if what == Watching::Turn && self.0.load(Ordering::Relaxed) > before + 1 {
+        if what == Watching::Turn && self.releases.load(Ordering::Relaxed) > before + 1 {
             pending().await
         }
     }
@@ -168,19 +174,21 @@ impl Flaw for NeverNotifiesAHolder {
 
 /// A release publishes an event, but a force-release does not.
 #[derive(Clone, Default)]
-struct MissesAForceRelease(Arc<AtomicU64>);
+struct MissesAForceRelease {
+    force_releases: Arc<AtomicU64>,
+}
 
 #[async_trait]
 impl Flaw for MissesAForceRelease {
     async fn force_release(&self, remote: &Remote, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.0.fetch_add(1, Ordering::Relaxed);
+        self.force_releases.fetch_add(1, Ordering::Relaxed);
         remote.force_release(name, only).await
     }
 
     async fn watch(&self, remote: &Remote, claim: &Claim, what: Watching) {
-        let before = self.0.load(Ordering::Relaxed);
+        let before = self.force_releases.load(Ordering::Relaxed);
         remote.watch(claim, what).await;
-        if what == Watching::Turn && self.0.load(Ordering::Relaxed) != before {
+        if what == Watching::Turn && self.force_releases.load(Ordering::Relaxed) != before {
             pending().await
         }
     }

@@ -109,17 +109,19 @@ impl Flaw for ListsOnlyPlainNames {
 }
 
 #[derive(Clone, Default)]
-struct ClearsByPrefix(SharedState<BTreeSet<LockName>>);
+struct ClearsByPrefix {
+    names: SharedState<BTreeSet<LockName>>,
+}
 
 #[async_trait]
 impl Flaw for ClearsByPrefix {
     async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        self.0.lock().insert(name.clone());
+        self.names.lock().insert(name.clone());
         remote.raise_watermark(name, to).await
     }
 
     async fn clear_watermark(&self, remote: &Remote, name: &LockName) -> Result<()> {
-        let names = self.0.lock().clone();
+        let names = self.names.lock().clone();
         for other in names.iter().filter(|other| other.as_str().starts_with(name.as_str())) {
             remote.clear_watermark(other).await?;
         }
@@ -143,7 +145,8 @@ struct ExpiresAWatermark;
 #[async_trait]
 impl Flaw for ExpiresAWatermark {
     async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        let (server, key) = (remote.clone(), name.clone());
+        let server = remote.clone();
+        let key = name.clone();
         tokio::spawn(async move {
             sleep(Duration::from_millis(50)).await;
             server.clear_watermark(&key).await
@@ -175,12 +178,14 @@ impl Flaw for ReadsAnOutageAsZero {
 
 /// It declares that its data survives a restart, but keeps watermarks in the server's memory.
 #[derive(Clone, Default)]
-struct LosesWatermarksInARestart(KeepsWatermarksInTheClient);
+struct LosesWatermarksInARestart {
+    inner: KeepsWatermarksInTheClient,
+}
 
 #[async_trait]
 impl Flaw for LosesWatermarksInARestart {
     fn configure_service(&self, service: Service) -> Service {
-        let watermarks = self.0.0.clone();
+        let watermarks = self.inner.watermarks.clone();
         service.with_restart(move || {
             watermarks.lock().clear();
             async {}
@@ -193,12 +198,14 @@ impl Flaw for LosesWatermarksInARestart {
     }
 
     async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        self.0.raise_watermark(remote, name, to).await
+        self.inner.raise_watermark(remote, name, to).await
     }
 }
 
 #[derive(Clone, Default)]
-struct KeepsWatermarksInTheClient(SharedState<BTreeMap<LockName, u64>>);
+struct KeepsWatermarksInTheClient {
+    watermarks: SharedState<BTreeMap<LockName, u64>>,
+}
 
 #[async_trait]
 impl Flaw for KeepsWatermarksInTheClient {
@@ -207,6 +214,9 @@ impl Flaw for KeepsWatermarksInTheClient {
     }
 
     async fn raise_watermark(&self, _: &Remote, name: &LockName, to: u64) -> Result<u64> {
-        Ok(*self.0.lock().entry(name.clone()).and_modify(|stored| *stored = to.max(*stored)).or_insert(to))
+        let mut watermarks = self.watermarks.lock();
+        let stored = watermarks.entry(name.clone()).or_insert(to);
+        *stored = to.max(*stored);
+        Ok(*stored)
     }
 }
