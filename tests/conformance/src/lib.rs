@@ -48,6 +48,7 @@ pub mod relay;
 mod store;
 mod suite;
 mod trial;
+pub mod unstable;
 
 pub use cases::all as cases;
 pub use history::ghosts::Limits;

@@ -108,7 +108,8 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
         suite = suite.with_parallelism(cases.max(1));
     }
     if could_relay {
-        suite = suite.with_link_hint("To run the cases that need Service::with_link, pass --network-faults.");
+        let hint = "To run the cases that need Service::with_link, pass --network-faults.";
+        suite = lock_conformance::unstable::with_link_hint(suite, hint);
     }
     Ok(suite.run_with(suite_arguments(args)))
 }

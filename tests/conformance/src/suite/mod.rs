@@ -58,7 +58,7 @@ pub struct Suite {
     pub(crate) expected_skips: Option<Vec<String>>,
     has_store: bool,
     /// What the summary adds if a case was skipped for lack of a link.
-    link_hint: Option<&'static str>,
+    pub(crate) link_hint: Option<&'static str>,
     pub(crate) is_in_use: bool,
     is_degraded: bool,
     is_strict: bool,
@@ -269,14 +269,6 @@ impl Suite {
     #[must_use]
     pub fn with_processes<B: Backend>(mut self, connect: impl Fn(&str) -> B + Send + Sync + 'static) -> Self {
         self.connect = Some(Box::new(move |address| Instance::new(connect(address), Duration::ZERO)));
-        self
-    }
-
-    /// Adds a line to the summary of a run that has skipped cases for lack of [`Service::with_link`].
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_link_hint(mut self, hint: &'static str) -> Self {
-        self.link_hint = Some(hint);
         self
     }
 
