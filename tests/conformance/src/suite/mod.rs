@@ -1,6 +1,7 @@
-//! Configures a suite for one backend, and runs a case with retries.
+//! Configures a suite for one backend.
 
 mod arguments;
+mod attempts;
 pub(crate) mod case;
 pub(crate) mod expected_skips;
 pub(crate) mod failure;
@@ -19,28 +20,22 @@ mod tests;
 pub(crate) mod time_scale;
 
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, RwLock};
 use std::time::Duration;
 
 use lock_core::{Backend, Capabilities};
-use tokio::runtime::{Builder, Runtime};
-use tokio::time::timeout;
 
-use crate::suite::failure::{AttemptFailure, Evidence, Failure, Outcome};
+use crate::suite::failure::Outcome;
 use crate::suite::need::Environment;
 use crate::suite::time_scale::TimeScale;
 use crate::trial::instance::Instance;
-use crate::{Case, Need, Service, Trial, cases};
+use crate::{Case, Service, cases};
 
 /// Cases can run concurrently because they use different lock names, and mostly wait for leases to expire.
 const DEFAULT_PARALLELISM: usize = 16;
 
-/// How often a case is attempted on a machine that is too slow. Each retry doubles the TTLs and timeouts.
-const MAX_ATTEMPTS: usize = 4;
-
-/// The cases that delete a watermark or read a queue. This is not a [`Need`], because the needs of a released case
-/// never change.
+/// The cases that delete a watermark or read a queue. This is not a [`Need`](crate::Need), because the needs of a
+/// released case never change.
 const CASES_FOR_ALL_SERVERS: [&str; 4] = [
     "looking::waiters_are_listed_unless_that_is_unsupported",
     "once_per_period::a_period_in_the_future_is_an_error_until_it_is_reset",
@@ -286,38 +281,6 @@ impl Suite {
         self.run_case(case, |failure| summary::print_retry(&format!("{}::{}", self.name, case.name()), &failure))
     }
 
-    /// Runs a case, and passes the failure of each attempt that is retried to `on_retry`.
-    fn run_case(&self, case: &Case, mut on_retry: impl FnMut(Failure)) -> Outcome {
-        if let Some(problem) = self.configuration_error() {
-            return Outcome::Failed(Failure::new(Evidence::Answer, problem));
-        }
-        match self.skip_reason(case) {
-            Err(reason) => return Outcome::Unavailable(reason),
-            Ok(Some(reason)) => return Outcome::Skipped(reason),
-            Ok(None) => {}
-        }
-        // With paused time, each case has its own service.
-        let restarts = case.needs.contains(&Need::Restart) && !self.paused_time;
-        let _exclusive = restarts.then(|| self.restart_lock.write().unwrap_or_else(PoisonError::into_inner));
-        let _shared = (!restarts).then(|| self.restart_lock.read().unwrap_or_else(PoisonError::into_inner));
-        let mut time_scale = self.time_scale;
-        let mut attempts = 1;
-        loop {
-            match self.attempt(case, time_scale) {
-                Ok(()) => return Outcome::Passed,
-                Err(AttemptFailure { mut failure, is_retryable: true }) if self.is_strict => {
-                    failure.message += " (not retried in strict mode)";
-                    return Outcome::Failed(failure);
-                }
-                Err(AttemptFailure { failure, is_retryable: true }) if attempts < MAX_ATTEMPTS => {
-                    on_retry(failure);
-                    (attempts, time_scale) = (attempts + 1, time_scale.doubled());
-                }
-                Err(failed) => return Outcome::Failed(failed.failure),
-            }
-        }
-    }
-
     /// Returns the reason to skip the case, if there is one.
     ///
     /// # Errors
@@ -361,63 +324,9 @@ impl Suite {
         }))
     }
 
-    fn configuration_error(&self) -> Option<String> {
-        let service = self.service().ok()?;
-        let problem = match (self.connect.is_some(), service.address.is_some()) {
-            _ if self.has_store && service.store.is_none() => "Suite::for_store needs a StoreService",
-            _ if !self.has_store && service.store.is_some() => "a StoreService needs Suite::for_store",
-            (true, false) => {
-                "Suite::with_processes needs Service::with_address, so that child processes can find the service"
-            }
-            (false, true) => "Service::with_address needs Suite::with_processes, which is the only user of the address",
-            _ => return None,
-        };
-        Some(format!("invalid suite configuration for {}: {problem}", self.name))
-    }
-
     fn service(&self) -> Result<Arc<Service>, String> {
         let started = self.started.get_or_init(|| (self.start)().map(Arc::new));
         started.clone().map_err(|reason| format!("{} is not available: {reason}", self.name))
-    }
-
-    /// Runs the case once, on a new runtime.
-    fn attempt(&self, case: &Case, time_scale: TimeScale) -> Result<(), AttemptFailure> {
-        let runtime = self.runtime();
-        let trial = {
-            let _entered = runtime.enter();
-            // Paused time belongs to one runtime, and so must the locks that depend on it.
-            let service = if self.paused_time { (self.start)().map(Arc::new) } else { self.service() };
-            let service = service.map_err(|reason| Failure::new(Evidence::Panic, reason))?;
-            Trial::new(service, time_scale, self.paused_time, self.version)
-        };
-        let limit = time_scale.case_timeout(trial.capabilities());
-        let body = async {
-            trial.outlast_lock_delay().await;
-            (case.body)(&trial).await;
-        };
-        let run = catch_unwind(AssertUnwindSafe(|| runtime.block_on(async { timeout(limit, body).await })));
-        let result = match run {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => {
-                let message = format!("the case timed out after {limit:?}");
-                Err(Failure::new(Evidence::Silence, message).into())
-            }
-            Err(panic) => Err(AttemptFailure::from(panic)),
-        };
-        runtime.block_on(trial.end());
-        runtime.shutdown_background();
-        result.map_err(|failed| {
-            let failure = Failure { story: trial.call_log().lines(), ..failed.failure };
-            AttemptFailure { failure, ..failed }
-        })
-    }
-
-    fn runtime(&self) -> Runtime {
-        let mut builder = Builder::new_current_thread();
-        #[cfg(feature = "paused-time")]
-        builder.start_paused(self.paused_time);
-        let runtime = builder.enable_all().build();
-        runtime.expect("failed to build a tokio runtime")
     }
 }
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 use lock_core::MemoryBackend;
 
 use super::*;
-use crate::suite::failure::too_slow;
+use crate::suite::failure::{Evidence, too_slow};
+use crate::{Need, Trial};
 
 fn memory() -> Suite {
     let store = MemoryBackend::new();

@@ -1,0 +1,101 @@
+//! Runs one case, and retries it with longer TTLs if the machine was too slow.
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, PoisonError};
+
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::timeout;
+
+use crate::suite::failure::{AttemptFailure, Evidence, Failure, Outcome};
+use crate::suite::time_scale::TimeScale;
+use crate::{Case, Need, Suite, Trial};
+
+/// How often a case is attempted on a machine that is too slow. Each retry doubles the TTLs and timeouts.
+const MAX_ATTEMPTS: usize = 4;
+
+impl Suite {
+    /// Runs a case, and passes the failure of each attempt that is retried to `on_retry`.
+    pub(super) fn run_case(&self, case: &Case, mut on_retry: impl FnMut(Failure)) -> Outcome {
+        if let Some(problem) = self.configuration_error() {
+            return Outcome::Failed(Failure::new(Evidence::Answer, problem));
+        }
+        match self.skip_reason(case) {
+            Err(reason) => return Outcome::Unavailable(reason),
+            Ok(Some(reason)) => return Outcome::Skipped(reason),
+            Ok(None) => {}
+        }
+        // With paused time, each case has its own service.
+        let restarts = case.needs.contains(&Need::Restart) && !self.paused_time;
+        let _exclusive = restarts.then(|| self.restart_lock.write().unwrap_or_else(PoisonError::into_inner));
+        let _shared = (!restarts).then(|| self.restart_lock.read().unwrap_or_else(PoisonError::into_inner));
+        let mut time_scale = self.time_scale;
+        let mut attempts = 1;
+        loop {
+            match self.attempt(case, time_scale) {
+                Ok(()) => return Outcome::Passed,
+                Err(AttemptFailure { mut failure, is_retryable: true }) if self.is_strict => {
+                    failure.message += " (not retried in strict mode)";
+                    return Outcome::Failed(failure);
+                }
+                Err(AttemptFailure { failure, is_retryable: true }) if attempts < MAX_ATTEMPTS => {
+                    on_retry(failure);
+                    (attempts, time_scale) = (attempts + 1, time_scale.doubled());
+                }
+                Err(failed) => return Outcome::Failed(failed.failure),
+            }
+        }
+    }
+
+    fn configuration_error(&self) -> Option<String> {
+        let service = self.service().ok()?;
+        let problem = match (self.connect.is_some(), service.address.is_some()) {
+            _ if self.has_store && service.store.is_none() => "Suite::for_store needs a StoreService",
+            _ if !self.has_store && service.store.is_some() => "a StoreService needs Suite::for_store",
+            (true, false) => {
+                "Suite::with_processes needs Service::with_address, so that child processes can find the service"
+            }
+            (false, true) => "Service::with_address needs Suite::with_processes, which is the only user of the address",
+            _ => return None,
+        };
+        Some(format!("invalid suite configuration for {}: {problem}", self.name))
+    }
+
+    /// Runs the case once, on a new runtime.
+    fn attempt(&self, case: &Case, time_scale: TimeScale) -> Result<(), AttemptFailure> {
+        let runtime = self.runtime();
+        let trial = {
+            let _entered = runtime.enter();
+            // Paused time belongs to one runtime, and so must the locks that depend on it.
+            let service = if self.paused_time { (self.start)().map(Arc::new) } else { self.service() };
+            let service = service.map_err(|reason| Failure::new(Evidence::Panic, reason))?;
+            Trial::new(service, time_scale, self.paused_time, self.version)
+        };
+        let limit = time_scale.case_timeout(trial.capabilities());
+        let body = async {
+            trial.outlast_lock_delay().await;
+            (case.body)(&trial).await;
+        };
+        let run = catch_unwind(AssertUnwindSafe(|| runtime.block_on(async { timeout(limit, body).await })));
+        let result = match run {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(_)) => {
+                let message = format!("the case timed out after {limit:?}");
+                Err(Failure::new(Evidence::Silence, message).into())
+            }
+            Err(panic) => Err(AttemptFailure::from(panic)),
+        };
+        runtime.block_on(trial.end());
+        runtime.shutdown_background();
+        result.map_err(|failed| {
+            let failure = Failure { story: trial.call_log().lines(), ..failed.failure };
+            AttemptFailure { failure, ..failed }
+        })
+    }
+
+    fn runtime(&self) -> Runtime {
+        let mut builder = Builder::new_current_thread();
+        #[cfg(feature = "paused-time")]
+        builder.start_paused(self.paused_time);
+        let runtime = builder.enable_all().build();
+        runtime.expect("failed to build a tokio runtime")
+    }
+}
