@@ -40,8 +40,15 @@ struct Op<'a> {
     grant_removed_by: Option<BootTime>,
 }
 
-/// An entry that a probe found: a grant, or an entry without a token. The last field is a reader's owner.
-type Observation<'a> = (&'a LockName, Option<FencingToken>, Option<&'a str>);
+/// An entry that a probe found.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Observation<'a> {
+    name: &'a LockName,
+    /// `None` for an entry without a token, such as a queue position.
+    token: Option<FencingToken>,
+    /// The owner, if the entry is a reader's and the probe reported it.
+    reader: Option<&'a str>,
+}
 
 impl History {
     /// Returns a violation for each ghost lock: an entry that a probe found although no client could still own it.
@@ -60,14 +67,15 @@ impl History {
         let timelines = self.timelines();
         let mut ops: HashMap<&LockName, Vec<Op<'_>>> = HashMap::new();
         for events in self.by_acquisition().into_values() {
-            let op = Op::new(events, &timelines, limits);
-            ops.entry(&op.events[0].name).or_default().push(op);
+            let name = &events[0].name;
+            ops.entry(name).or_default().push(Op::new(events, &timelines, limits));
         }
         let mut observations: BTreeMap<Observation<'_>, Vec<&Probe>> = BTreeMap::new();
         for probe in self.probes() {
             for (index, token) in probe.seen.iter().enumerate() {
                 let reader = probe.readers.get(index).and_then(Option::as_deref);
-                observations.entry((&probe.name, *token, reader)).or_default().push(probe);
+                let observation = Observation { name: &probe.name, token: *token, reader };
+                observations.entry(observation).or_default().push(probe);
             }
         }
         let all_processes = ProcessTimeline {
@@ -75,15 +83,19 @@ impl History {
             ..ProcessTimeline::default()
         };
         let mut ghosts = Vec::new();
-        for ((name, token, reader), probes) in observations {
+        for (Observation { name, token, reader }, probes) in observations {
             let ops = ops.get(name).map(Vec::as_slice).unwrap_or_default();
             let own: Vec<_> = ops.iter().filter(|op| op.received(token, reader)).collect();
             let mut evidence: Vec<Line> = Vec::new();
             let worst = if own.is_empty() {
-                let received = |first| all_processes.last_call(first, limits.late) + limits.late;
-                let expired = |received| all_processes.last_call(received, limits.late) + limits.late + limits.lives;
-                let unreceived_removed_by = token.map(|_| expired(received(probes[0].answered)));
-                evidence.push(probes[0].clone().into());
+                let first_probe = probes[0];
+                // An entry without a token lasts as long as its client waits, so it has no such bound.
+                let unreceived_removed_by = if token.is_some() {
+                    Some(unreceived_grant_expiry(first_probe.answered, &all_processes, limits))
+                } else {
+                    None
+                };
+                evidence.push(first_probe.clone().into());
                 most_overdue(&probes, |probe| earlier(unreceived_removed_by, all_removed_by(ops, probe)))
             } else {
                 evidence.extend(own.iter().flat_map(|op| &op.events).map(|event| Line::from((*event).clone())));
@@ -99,11 +111,17 @@ impl History {
     }
 }
 
+/// Returns the time by which a grant that a probe found at `first_seen` must have expired, if no client received it.
+fn unreceived_grant_expiry(first_seen: BootTime, timeline: &ProcessTimeline, limits: &Limits) -> BootTime {
+    let abandoned_by = timeline.last_call(first_seen, limits.late) + limits.late;
+    timeline.last_call(abandoned_by, limits.late) + limits.late + limits.lives
+}
+
 /// Returns the probe that saw the entry longest after it was `due` to be removed, and by how much.
 fn most_overdue<'a>(probes: &[&'a Probe], due: impl Fn(&Probe) -> Option<BootTime>) -> Option<(Duration, &'a Probe)> {
     let too_late = probes.iter().filter_map(|probe| {
-        let due = due(probe).filter(|due| probe.sent > *due)?;
-        Some((probe.sent.since(due), *probe))
+        let due = due(probe)?;
+        if probe.sent > due { Some((probe.sent.since(due), *probe)) } else { None }
     });
     too_late.max_by_key(|(late, _)| *late)
 }
@@ -115,7 +133,8 @@ fn all_removed_by(ops: &[Op<'_>], seen: &Probe) -> Option<BootTime> {
 
 /// Returns the latest time, or `None` if there is none or any is unknown.
 fn latest(times: impl Iterator<Item = Option<BootTime>>) -> Option<BootTime> {
-    times.reduce(|one, other| Some(one?.max(other?))).flatten()
+    let known_times: Vec<BootTime> = times.collect::<Option<_>>()?;
+    known_times.into_iter().max()
 }
 
 /// Returns the earlier of the times that are known.
@@ -127,8 +146,10 @@ impl<'a> Op<'a> {
     fn new(events: Vec<&'a Event>, timelines: &HashMap<u32, ProcessTimeline>, limits: &Limits) -> Self {
         let no_events = ProcessTimeline::default();
         let timeline = timelines.get(&events[0].process()).unwrap_or(&no_events);
-        let (requested, mut token) = (events[0].at, None);
-        let (mut ended, mut released) = (None, None);
+        let requested = events[0].at;
+        let mut token = None;
+        let mut ended = None;
+        let mut released = None;
         for event in &events {
             match event.what {
                 What::Granted { token: granted, .. } => token = Some(granted),
@@ -139,16 +160,25 @@ impl<'a> Op<'a> {
                 What::Asks | What::AsksShared | What::Extended { .. } | What::Failed(_) => {}
             }
         }
-        let last_call = earlier(ended.map(|ended| timeline.last_call(ended, limits.late)), timeline.dead);
+        let call_after_end = ended.map(|ended| timeline.last_call(ended, limits.late));
+        let last_call = earlier(call_after_end, timeline.dead);
         let expired = last_call.map(|call| call + limits.late + limits.lives);
-        let removed_by = earlier(expired, timeline.closed.filter(|closed| requested <= *closed));
+        let closed_after_request = timeline.closed.filter(|closed| requested <= *closed);
+        let removed_by = earlier(expired, closed_after_request);
         let owner = events.iter().find_map(|event| event.owner.as_deref());
         Self { events, token, owner, requested, removed_by, grant_removed_by: earlier(removed_by, released) }
     }
 
     /// Returns whether an observed entry is the grant that this acquisition received.
     fn received(&self, token: Option<FencingToken>, reader: Option<&str>) -> bool {
-        token.is_some() && self.token == token && self.owner.zip(reader).is_none_or(|(own, observed)| own == observed)
+        if token.is_none() || self.token != token {
+            return false;
+        }
+        // Readers can have the same token, so their owners must match too, if both are known.
+        match (self.owner, reader) {
+            (Some(own), Some(observed)) => own == observed,
+            _ => true,
+        }
     }
 }
 
@@ -262,7 +292,8 @@ mod tests {
         let stopped = |from, until| [became(Became::Stopped, from), became(Became::Running, until)];
         let released = op(&[(10, granted()), (20, What::Releases)]);
         // One or two pauses may delay the last call until the process resumes.
-        let (one, other) = (stopped(120, 600), stopped(650, 900));
+        let one = stopped(120, 600);
+        let other = stopped(650, 900);
         assert_eq!(ghost(&[&released, &one, &other, &seen(OWN, &[2000])]), None);
         assert_eq!(ghost(&[&released, &one, &other, &seen(OWN, &[2001])]), Some(1));
         // This pause starts after the call must have arrived.
@@ -315,13 +346,15 @@ mod tests {
         for seed in 0..500 {
             let mut rng = fastrand::Rng::with_seed(seed);
             let mut lines = Vec::new();
-            let (mut now, mut last) = (0, None);
+            let mut now = 0;
+            let mut last = None;
             for number in 1..=20_u64 {
                 let op = (rng.u64(1..4) << u32::BITS) + number;
                 let mut event = |millis, what| lines.push(Event::new(at(millis), op, name(), what).into());
                 event(now, What::Asks);
                 now += rng.u64(1..50);
-                let (from, confirmed) = (now, rng.bool());
+                let from = now;
+                let confirmed = rng.bool();
                 let is_received = confirmed || rng.bool();
                 if is_received {
                     event(now + 1, What::Granted { token: token(number), until: at(now + 900) });

@@ -44,16 +44,21 @@ enum Source<'a> {
 impl History {
     /// Returns the granted acquisitions of each lock, ordered by when the client received the grant.
     pub fn holds_by_lock(&self) -> HashMap<&LockName, Vec<Hold>> {
-        let (timelines, mut by_lock) = (self.timelines(), HashMap::<_, Vec<_>>::new());
+        let timelines = self.timelines();
+        let mut by_lock: HashMap<&LockName, Vec<Hold>> = HashMap::new();
         for events in self.by_acquisition().values() {
             if let Some(mut hold) = Hold::from_events(events) {
                 // A dead process holds nothing, and a service that detects its death may grant the lock again.
-                let last_active = timelines.get(&events[0].process()).and_then(ProcessTimeline::last_active);
-                hold.end = last_active.map_or(hold.end, |last| last.min(hold.end));
+                let timeline = timelines.get(&events[0].process());
+                if let Some(last_active) = timeline.and_then(ProcessTimeline::last_active) {
+                    hold.end = hold.end.min(last_active);
+                }
                 by_lock.entry(&events[0].name).or_default().push(hold);
             }
         }
-        by_lock.values_mut().for_each(|holds| holds.sort_by_key(|hold| hold.granted));
+        for holds in by_lock.values_mut() {
+            holds.sort_by_key(|hold| hold.granted);
+        }
         by_lock
     }
 
@@ -63,8 +68,10 @@ impl History {
             _ => None,
         });
         let first = tokens.next()?;
-        let changed = tokens.any(|token| token != first);
-        changed.then(|| self.violation(Oracle::TokenChanged, Duration::ZERO, &[events[0].op], None))
+        if tokens.all(|token| token == first) {
+            return None;
+        }
+        Some(self.violation(Oracle::TokenChanged, Duration::ZERO, &[events[0].op], None))
     }
 
     /// A loss is final: after it, a client must not get a grant or an extension whose deadline is later than the loss.
@@ -74,7 +81,10 @@ impl History {
             What::Granted { until, .. } | What::Extended { until } => Some(until),
             _ => None,
         });
-        let end = ends.max().filter(|until| *until > lost)?;
+        let end = ends.max()?;
+        if end <= lost {
+            return None;
+        }
         Some(self.violation(Oracle::ClaimAfterLoss, end.since(lost), &[events[0].op], None))
     }
 
@@ -85,9 +95,12 @@ impl History {
         let mut longest: HashMap<Mode, Hold> = HashMap::new();
         for hold in holds.iter().filter(|hold| hold.granted <= hold.end) {
             let conflicting = longest.values().filter(|before| before.mode.conflicts_with(hold.mode));
-            if let Some(before) = conflicting.max_by_key(|before| before.end).filter(|before| hold.granted < before.end)
+            let last_to_end = conflicting.max_by_key(|before| before.end);
+            if let Some(before) = last_to_end
+                && hold.granted < before.end
             {
-                let (ops, early) = ([before.op, hold.op], before.end.since(hold.granted));
+                let ops = [before.op, hold.op];
+                let early = before.end.since(hold.granted);
                 let overlap = before.end.min(hold.end).since(hold.granted);
                 violations.push(self.violation(Oracle::PrematureGrant, early, &ops, None));
                 if !overlap.is_zero() {
@@ -123,7 +136,9 @@ impl History {
         let mut seen: HashMap<FencingToken, Hold> = HashMap::new();
         let mut violations = Vec::new();
         for hold in holds {
-            if let Some(before) = seen.insert(hold.token, *hold).filter(|before| before.mode.conflicts_with(hold.mode))
+            let same_token = seen.insert(hold.token, *hold);
+            if let Some(before) = same_token
+                && before.mode.conflicts_with(hold.mode)
             {
                 violations.push(self.violation(Oracle::TokenTwice, Duration::ZERO, &[before.op, hold.op], None));
             }
@@ -142,6 +157,7 @@ impl History {
         });
         let mut highest: Vec<_> = received.chain(observed).filter(|known| known.mode.conflicts_with(mode)).collect();
         highest.sort_by_key(|known| known.since);
+        // Turns the list into a running maximum: each entry gets the highest token that was known by its time.
         for at in 1..highest.len() {
             if highest[at].token <= highest[at - 1].token {
                 highest[at] = KnownToken { since: highest[at].since, ..highest[at - 1] };
@@ -150,8 +166,8 @@ impl History {
         let mut violations = Vec::new();
         for hold in holds.iter().filter(|hold| hold.mode == mode) {
             let known_before = highest.partition_point(|known| known.since < hold.asked);
-            let before = known_before.checked_sub(1).map(|last| highest[last]);
-            if let Some(before) = before.filter(|before| before.token >= hold.token) {
+            let Some(before) = highest[..known_before].last() else { continue };
+            if before.token >= hold.token {
                 let (ops, seen) = match before.source {
                     Source::Holder(op) => (vec![op, hold.op], None),
                     Source::Service(probe) => (vec![hold.op], Some(probe)),
@@ -176,19 +192,20 @@ impl Hold {
             What::Granted { token, until } => Some((event.at, token, until)),
             _ => None,
         })?;
-        let (mut asked, mut ended) = (None, None);
+        let mut requested = None;
+        let mut ended = None;
         for event in events {
             match event.what {
-                What::Asks | What::AsksShared => asked = asked.or(Some(event.at)),
+                What::Asks | What::AsksShared => requested = requested.or(Some(event.at)),
                 What::Extended { until: extended } => until = until.max(extended),
                 What::Releases | What::Lost => ended = ended.or(Some(event.at)),
                 _ => {}
             }
         }
-        let asked = asked.unwrap_or(BootTime::from_boot(Duration::ZERO));
+        let asked = requested.unwrap_or(BootTime::from_boot(Duration::ZERO));
         let end = ended.map_or(until, |ended| ended.min(until));
-        let mode =
-            if events.iter().any(|event| event.what == What::AsksShared) { Mode::Shared } else { Mode::Exclusive };
+        let is_shared = events.iter().any(|event| event.what == What::AsksShared);
+        let mode = if is_shared { Mode::Shared } else { Mode::Exclusive };
         Some(Self { op: events[0].op, token, asked, granted, end, mode })
     }
 }

@@ -163,7 +163,8 @@ impl History {
     ///
     /// Returns an error if reading fails or a line is invalid. The error for an invalid line includes its number.
     pub fn read(mut input: impl BufRead) -> io::Result<Self> {
-        let (mut lines, mut text) = (Vec::<Line>::new(), String::new());
+        let mut lines = Vec::<Line>::new();
+        let mut text = String::new();
         for number in 1.. {
             text.clear();
             input.read_line(&mut text)?;
@@ -310,7 +311,8 @@ mod tests {
 
     #[test]
     fn lines_round_trip_and_an_incomplete_last_line_is_ignored() {
-        let (name, token) = (LockName::new("a\"b").unwrap(), FencingToken::new(7).unwrap());
+        let name = LockName::new("a\"b").unwrap();
+        let token = FencingToken::new(7).unwrap();
         let at = |seconds| BootTime::from_boot(Duration::new(seconds, 123_456_789));
         let op = (3 << u32::BITS) + 5;
         let kinds = [

@@ -30,7 +30,9 @@ impl Trial {
     /// Starts probing these locks.
     pub(crate) fn start_prober(&self, names: &[LockName]) -> Prober {
         let (stop, mut stopped) = oneshot::channel();
-        let (trial, names, backend) = (self.clone(), names.to_vec(), self.open());
+        let trial = self.clone();
+        let names = names.to_vec();
+        let backend = self.open();
         let task = tokio::spawn(async move {
             let mut results = ProbeResults::default();
             while stopped.try_recv() == Err(oneshot::error::TryRecvError::Empty) {
@@ -62,9 +64,10 @@ impl Trial {
 
     /// Probes `name` with the service's own tools, if it has that hook. They report no tokens.
     async fn probe_with_hook(&self, name: &LockName) -> Option<Probe> {
-        let look = self.service().look.as_ref()?;
+        let read_entries = self.service().look.as_ref()?;
         let sent: BootTime = self.clock().now();
-        let seen = look(name.clone()).await.iter().map(|_| None).collect();
+        let entries = read_entries(name.clone()).await;
+        let seen = vec![None; entries.len()];
         Some(Probe::new(sent, self.clock().now(), name.clone(), seen))
     }
 }

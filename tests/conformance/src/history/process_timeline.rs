@@ -9,10 +9,17 @@ use crate::history::{Became, History};
 /// The state changes of one process.
 #[derive(Default)]
 pub(crate) struct ProcessTimeline {
-    /// The start and the end of each pause.
-    pub(crate) stops: Vec<(BootTime, BootTime)>,
+    pub(crate) stops: Vec<Stop>,
     pub(crate) closed: Option<BootTime>,
     pub(crate) dead: Option<BootTime>,
+}
+
+/// A period in which a process was paused.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Stop {
+    from: BootTime,
+    /// [`NEVER`] if the process was not resumed.
+    until: BootTime,
 }
 
 const NEVER: BootTime = BootTime::from_boot(Duration::MAX);
@@ -23,11 +30,14 @@ impl History {
         for event in self.processes() {
             let timeline = timelines.entry(event.process).or_default();
             match event.became {
-                Became::Stopped => timeline.stops.push((event.at, NEVER)),
+                Became::Stopped => timeline.stops.push(Stop { from: event.at, until: NEVER }),
                 // One resume ends all earlier stops.
                 Became::Running => {
-                    let open = timeline.stops.iter_mut().filter(|(_, until)| *until == NEVER);
-                    open.for_each(|(_, until)| *until = event.at);
+                    for stop in &mut timeline.stops {
+                        if stop.until == NEVER {
+                            stop.until = event.at;
+                        }
+                    }
                 }
                 Became::Closed => timeline.closed = timeline.closed.or(Some(event.at)),
                 Became::Dead => timeline.dead = Some(event.at),
@@ -41,7 +51,8 @@ impl ProcessTimeline {
     /// Returns when a dead process last ran: at its death, or at a stop from which it was never resumed.
     pub(crate) fn last_active(&self) -> Option<BootTime> {
         let dead = self.dead?;
-        self.stops.iter().filter(|(_, until)| *until == NEVER).map(|(from, _)| *from).chain([dead]).min()
+        let never_resumed = self.stops.iter().filter(|stop| stop.until == NEVER);
+        never_resumed.map(|stop| stop.from).chain([dead]).min()
     }
 
     /// Returns when the last call of an acquisition that `ended` is sent, apart from a delay of up to `late`. A call
@@ -49,8 +60,12 @@ impl ProcessTimeline {
     pub(crate) fn last_call(&self, ended: BootTime, late: Duration) -> BootTime {
         let mut stops = self.stops.clone();
         stops.sort_unstable();
-        stops
-            .into_iter()
-            .fold(ended, |ended, (from, until)| if from <= ended + late { ended.max(until) } else { ended })
+        let mut sent = ended;
+        for stop in stops {
+            if stop.from <= sent + late {
+                sent = sent.max(stop.until);
+            }
+        }
+        sent
     }
 }

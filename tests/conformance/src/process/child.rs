@@ -74,14 +74,22 @@ pub(crate) fn serve(backend: Instance) -> ExitCode {
 impl Executor {
     fn read_requests(&self, requests: &mpsc::UnboundedSender<Request>) {
         for line in io::stdin().lock().lines() {
-            let Ok(line) = line.inspect_err(|error| report("read a command", error)) else { break };
+            let line = match line {
+                Ok(line) => line,
+                Err(error) => {
+                    report("read a command", &error);
+                    break;
+                }
+            };
             let request: Request = serde_json::from_str(&line).expect("invalid command from the parent process");
             match request.command {
                 // Handled on this thread, so that it does not wait for any task in the runtime.
                 Command::CheckLease => respond(request.number, into_response(self.lease_status())),
                 Command::Exit => std::process::exit(0),
                 // The receiver lives as long as the process.
-                _ => _ = requests.send(request),
+                _ => {
+                    let _ = requests.send(request);
+                }
             }
         }
         kill_self();
@@ -90,17 +98,15 @@ impl Executor {
     async fn execute(self, request: Request) {
         let response = match request.command {
             Command::Acquire { name, ttl } => self.acquire(request.number, &self.lock(&name, ttl)).await,
-            Command::TryAcquire { name, ttl } => {
-                let result = self.lock(&name, ttl).try_acquire().await;
-                into_response(result.map(|guard| guard.map_or(Response::Refused, |guard| self.keep_guard(guard))))
-            }
+            Command::TryAcquire { name, ttl } => into_response(self.try_acquire(&name, ttl).await),
             Command::Extend => into_response(self.extend().await),
             Command::Release => into_response(self.release().await),
             Command::Churn { process, name, ttl } => into_response(self.churn(&recorder(process), &name, ttl).await),
             Command::RunStress { process, workload } => self.run_stress(&recorder(process), &workload).await,
-            Command::CyclePermits(cycles) => into_response(
-                cycles.run(&self.client, |line| write_output(&Output::History(line))).await.map(|()| Response::Done),
-            ),
+            Command::CyclePermits(cycles) => {
+                let result = cycles.run(&self.client, |line| write_output(&Output::History(line))).await;
+                into_response(result.map(|()| Response::Done))
+            }
             Command::Transfer { bank, seed, number, count } => {
                 into_response(bank.transfer(&self.client, seed, number, count).await.map(|()| Response::Done))
             }
@@ -129,6 +135,14 @@ impl Executor {
             }
         };
         into_response(result.map(|guard| self.keep_guard(guard)))
+    }
+
+    async fn try_acquire(&self, name: &LockName, ttl: Duration) -> Result<Response> {
+        let acquired = self.lock(name, ttl).try_acquire().await?;
+        match acquired {
+            Some(guard) => Ok(self.keep_guard(guard)),
+            None => Ok(Response::Refused),
+        }
     }
 
     fn keep_guard(&self, guard: LockGuard) -> Response {
@@ -170,7 +184,8 @@ impl Executor {
 
     async fn run_stress(&self, recorder: &Recorder, workload: &StressWorkload) -> Response {
         let failures = workload.run(std::slice::from_ref(&self.client), recorder, &self.end_stress.subscribe()).await;
-        if self.client.close(self.time_scale.limit(CLOSE_TIMEOUT)).await.is_empty() {
+        let unreleased = self.client.close(self.time_scale.limit(CLOSE_TIMEOUT)).await;
+        if unreleased.is_empty() {
             recorder.becomes(Became::Closed);
         }
         let failure =

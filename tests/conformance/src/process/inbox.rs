@@ -36,8 +36,10 @@ pub(super) fn read_output(pid: Pid, stdout: ChildStdout, inbox: &Mutex<Inbox>, m
             Ok(Output::History(line)) => record(line),
             Ok(Output::Response { number, response }) => {
                 let sender = lock(inbox).pending.get(&number).cloned();
-                // A case does not have to wait for every response.
-                let _ = sender.map(|sender| sender.send(response));
+                if let Some(sender) = sender {
+                    // A case does not have to wait for every response.
+                    let _ = sender.send(response);
+                }
             }
             Err(_) => break format!("unexpected output {line:?}: main must not print before Suite::run"),
         }
@@ -50,12 +52,16 @@ pub(super) fn read_output(pid: Pid, stdout: ChildStdout, inbox: &Mutex<Inbox>, m
 /// Waits for a child that has closed its output to exit, without reaping it, and describes how it exited.
 fn describe_exit(pid: Pid) -> String {
     // This fails if the case has already reaped the child.
-    let status = waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).ok().flatten();
-    match status.map(|status| (status.exit_status(), status.terminating_signal())) {
-        Some((Some(code), _)) => format!("the process exited with status {code}"),
-        Some((_, Some(signal))) => format!("the process was killed by signal {signal}"),
-        _ => "the process exited".to_owned(),
+    let waited = waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT);
+    if let Ok(Some(status)) = waited {
+        if let Some(code) = status.exit_status() {
+            return format!("the process exited with status {code}");
+        }
+        if let Some(signal) = status.terminating_signal() {
+            return format!("the process was killed by signal {signal}");
+        }
     }
+    "the process exited".to_owned()
 }
 
 #[cfg(test)]

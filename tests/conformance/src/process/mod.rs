@@ -60,13 +60,15 @@ impl Trial {
         command.env(ADDRESS, address).stdin(Stdio::piped()).stdout(Stdio::piped());
         command.env(time_scale::VARIABLE, self.time_scale().scale.to_string());
         let mut child = command.spawn().expect("failed to spawn a child process");
-        let (stdin, stdout) = (child.stdin.take().expect("it is a pipe"), child.stdout.take().expect("it is a pipe"));
+        let stdin = child.stdin.take().expect("it is a pipe");
+        let stdout = child.stdout.take().expect("it is a pipe");
         let inbox = Arc::<Mutex<Inbox>>::default();
         let shared = Arc::clone(&inbox);
         let pid = Pid::from_child(&child);
         let reader = std::thread::spawn(move || read_output(pid, stdout, &shared, record));
         let label = self.next_contender_label().replace("contender", "process");
-        let (name, ttl) = (self.name().clone(), self.long_ttl());
+        let name = self.name().clone();
+        let ttl = self.long_ttl();
         Process { trial: self.clone(), label, name, ttl, child, stdin, inbox, reader: Some(reader), last_request: 0 }
     }
 }
@@ -151,7 +153,9 @@ impl Process {
             // The process has exited, so there will be no response.
             lock(&self.inbox).pending.remove(&self.last_request);
         }
-        let (trial, label, inbox) = (self.trial.clone(), self.label.clone(), Arc::clone(&self.inbox));
+        let trial = self.trial.clone();
+        let label = self.label.clone();
+        let inbox = Arc::clone(&self.inbox);
         PendingRequest { timeout: trial.wait_limit(), trial, label, operation, sent, responses, inbox }
     }
 
@@ -203,7 +207,8 @@ impl Process {
 
     /// Waits until all output of the process has been forwarded. The process must have exited.
     fn drain_output(&mut self) {
-        if let Some(Err(panic)) = self.reader.take().map(JoinHandle::join) {
+        let Some(reader) = self.reader.take() else { return };
+        if let Err(panic) = reader.join() {
             resume_unwind(panic);
         }
     }

@@ -50,7 +50,8 @@ impl PermitCycles {
     pub(crate) async fn run(&self, client: &LockClient, record: impl Fn(Line)) -> Result<()> {
         let clock = Clock::system();
         let semaphore = client.semaphore(self.name.as_str(), self.permits).ttl(self.ttl);
-        for op in u64::from(self.process) << u32::BITS.. {
+        let first_op = u64::from(self.process) << u32::BITS;
+        for op in first_op.. {
             let requested = clock.now();
             let permit = match semaphore.acquire().await {
                 // The process may have been paused since the grant.
@@ -109,7 +110,8 @@ impl Bank {
 
     /// A missing or half-written file counts as an empty account.
     pub(crate) fn read(&self, number: usize) -> Account {
-        fs::read(self.file(number)).ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+        let Ok(json) = fs::read(self.file(number)) else { return Account::default() };
+        serde_json::from_slice(&json).unwrap_or_default()
     }
 
     pub(crate) fn write(&self, number: usize, account: Account) {
@@ -144,11 +146,16 @@ impl PeriodicJob {
 
     /// Returns the period and the host of each run so far.
     pub(crate) fn runs(&self) -> Vec<(u32, usize)> {
-        let parse = |(period, host): (&str, &str)| period.parse().ok().zip(host.parse().ok());
-        fs::read_to_string(&self.log)
-            .unwrap_or_default()
-            .lines()
-            .filter_map(|line| parse(line.split_once(' ')?))
-            .collect()
+        let log = fs::read_to_string(&self.log).unwrap_or_default();
+        let mut runs = Vec::new();
+        for line in log.lines() {
+            if let Some((period, host)) = line.split_once(' ')
+                && let Ok(period) = period.parse()
+                && let Ok(host) = host.parse()
+            {
+                runs.push((period, host));
+            }
+        }
+        runs
     }
 }

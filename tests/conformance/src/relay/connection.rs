@@ -1,3 +1,4 @@
+//! Forwards one client's connection, and applies the relay's faults to it.
 use std::future::{pending, poll_fn};
 use std::io;
 use std::os::fd::AsFd;
@@ -19,9 +20,9 @@ use super::counts::{Counts, Traffic};
 use super::flow::{Direction, Flow, Settings};
 use super::port::Port;
 
-/// What the relay and its connections share.
+/// The state that the relay and its connections share.
 #[derive(Debug)]
-pub(crate) struct Network {
+pub(crate) struct Shared {
     pub(crate) port: Port,
     /// Absent while connections are refused. It is locked while accepting, so that a reset either finds a connection in
     /// the backlog, or notifies it.
@@ -30,28 +31,30 @@ pub(crate) struct Network {
     pub(crate) counts: watch::Sender<Counts>,
 }
 
-impl Network {
-    /// The next connection, with its age. It is pending while there's no listener.
-    pub(crate) async fn next(&self) -> io::Result<(TcpStream, u64)> {
+impl Shared {
+    /// Accepts the next connection, and returns it with its generation. It is pending while there is no listener.
+    pub(crate) async fn accept(&self) -> io::Result<(TcpStream, u64)> {
         poll_fn(|context| match &*lock(&self.listener) {
             None => Poll::Pending,
-            Some(listener) => listener.poll_accept(context).map_ok(|(client, _)| (client, self.settings.borrow().age)),
+            Some(listener) => {
+                listener.poll_accept(context).map_ok(|(client, _)| (client, self.settings.borrow().generation))
+            }
         })
         .await
     }
 }
 
-/// How much is read at once.
-const CHUNK: usize = 16 * 1024;
+/// The maximum number of bytes per read.
+const CHUNK_SIZE: usize = 16 * 1024;
 
 /// How many chunks the relay buffers per direction: enough to delay 1,000 messages per second by 1 s.
-const CHUNKS: usize = 1024;
+const MAX_BUFFERED_CHUNKS: usize = 1024;
 
 /// How a connection ended.
 enum End {
     /// Both sides have closed it.
     Closed,
-    /// Both sides have to be told that it broke.
+    /// It broke, and both sides have to receive a reset.
     Reset,
 }
 
@@ -62,7 +65,7 @@ enum Piece {
     Reset,
 }
 
-/// A piece that has come to the relay.
+/// A piece, and the time at which the relay received it.
 struct Arrival {
     at: Instant,
     piece: Piece,
@@ -74,33 +77,39 @@ impl Arrival {
     }
 }
 
-/// Carries one client's connection until it is over.
-pub(crate) async fn connection(mut client: TcpStream, network: Arc<Network>, age: u64) {
-    let _open = Open::new(&network);
+/// Forwards one client's connection until it ends.
+pub(crate) async fn serve_connection(mut client: TcpStream, shared: Arc<Shared>, generation: u64) {
+    let _open = OpenConnection::new(&shared);
     let mut server = None;
-    let mut settings = network.settings.subscribe();
+    let mut settings = shared.settings.subscribe();
     let end = tokio::select! {
         biased;
-        _ = settings.wait_for(|settings| age < settings.reset_before) => End::Reset,
-        end = carry(&network, age, &mut client, &mut server) => end,
+        _ = settings.wait_for(|settings| generation < settings.reset_before) => End::Reset,
+        end = forward(&shared, generation, &mut client, &mut server) => end,
     };
     if matches!(end, End::Reset) {
-        [Some(client), server].iter().flatten().for_each(reset_on_close);
+        reset_on_close(&client);
+        if let Some(server) = &server {
+            reset_on_close(server);
+        }
+        // Both sockets close before the connection stops counting as open.
+        drop(client);
+        drop(server);
     }
 }
 
-/// Connects the client to the server and carries what both of them say.
-async fn carry(network: &Network, age: u64, client: &mut TcpStream, connected: &mut Option<TcpStream>) -> End {
-    let mut settings = network.settings.subscribe();
+/// Connects the client to the server and forwards the traffic in both directions.
+async fn forward(shared: &Shared, generation: u64, client: &mut TcpStream, connected: &mut Option<TcpStream>) -> End {
+    let mut settings = shared.settings.subscribe();
     if settings.borrow().black_hole {
-        out_of_black_hole(&mut settings).await;
-        if has_left(client) {
+        wait_for_black_hole_to_end(&mut settings).await;
+        if has_closed(client) {
             return End::Closed;
         }
     }
     let target = settings.borrow().target;
     let Ok(server) = TcpStream::connect(target).await else {
-        out_of_black_hole(&mut settings).await;
+        wait_for_black_hole_to_end(&mut settings).await;
         return End::Reset;
     };
     let server = connected.insert(server);
@@ -109,44 +118,44 @@ async fn carry(network: &Network, age: u64, client: &mut TcpStream, connected: &
     }
     let (from_client, to_client) = client.split();
     let (from_server, to_server) = server.split();
-    let (requests, requested) = mpsc::channel(CHUNKS);
-    let (replies, replied) = mpsc::channel(CHUNKS);
-    let lane = |direction| Lane { network, direction, age, settings: network.settings.subscribe() };
+    let (requests, queued_requests) = mpsc::channel(MAX_BUFFERED_CHUNKS);
+    let (responses, queued_responses) = mpsc::channel(MAX_BUFFERED_CHUNKS);
+    let lane = |direction| Lane { shared, direction, generation, settings: shared.settings.subscribe() };
     let closings = AtomicUsize::new(0);
     tokio::select! {
         () = lane(Direction::ToServer).read(from_client, &requests) => End::Closed,
-        () = lane(Direction::ToClient).read(from_server, &replies) => End::Closed,
-        end = lane(Direction::ToServer).write(to_server, requested, &replies, &closings) => end,
-        end = lane(Direction::ToClient).write(to_client, replied, &requests, &closings) => end,
+        () = lane(Direction::ToClient).read(from_server, &responses) => End::Closed,
+        end = lane(Direction::ToServer).write(to_server, queued_requests, &responses, &closings) => end,
+        end = lane(Direction::ToClient).write(to_client, queued_responses, &requests, &closings) => end,
     }
 }
 
-async fn out_of_black_hole(settings: &mut watch::Receiver<Settings>) {
+async fn wait_for_black_hole_to_end(settings: &mut watch::Receiver<Settings>) {
     settings.wait_for(|settings| !settings.black_hole).await.expect("the network has the sender");
 }
 
 /// Whether a client has closed its side, perhaps after it has sent something.
-fn has_left(client: &TcpStream) -> bool {
+fn has_closed(client: &TcpStream) -> bool {
     #[cfg(target_os = "linux")]
     let mut state = [PollFd::new(client, PollFlags::RDHUP)];
     #[cfg(not(target_os = "linux"))]
     let mut state = [PollFd::new(client, PollFlags::HUP)];
-    let seen = poll(&mut state, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }));
-    seen.is_ok_and(|ready| ready > 0)
+    let polled = poll(&mut state, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }));
+    polled.is_ok_and(|ready| ready > 0)
 }
 
 /// One direction of one connection.
 struct Lane<'a> {
-    network: &'a Network,
+    shared: &'a Shared,
     direction: Direction,
-    age: u64,
+    generation: u64,
     settings: watch::Receiver<Settings>,
 }
 
 impl Lane<'_> {
-    /// Takes in what is sent. It never returns: the other end of the lane decides what the end of the stream means.
+    /// Reads the stream into `queue`. It never returns: [`write`](Self::write) handles the end of the stream.
     async fn read(self, mut from: ReadHalf<'_>, queue: &mpsc::Sender<Arrival>) {
-        let mut buffer = vec![0; CHUNK];
+        let mut buffer = vec![0; CHUNK_SIZE];
         let end = loop {
             match from.read(&mut buffer).await {
                 Ok(0) => break Piece::Closing,
@@ -164,12 +173,12 @@ impl Lane<'_> {
         pending().await
     }
 
-    /// Passes on what has been taken in, as the flow allows, until the connection is over.
+    /// Forwards the pieces in `queue`, as the flow allows, until the connection ends.
     async fn write(
         mut self,
         mut to: WriteHalf<'_>,
         mut queue: mpsc::Receiver<Arrival>,
-        back: &mpsc::Sender<Arrival>,
+        reverse_queue: &mpsc::Sender<Arrival>,
         closings: &AtomicUsize,
     ) -> End {
         loop {
@@ -178,39 +187,40 @@ impl Lane<'_> {
                 Piece::Bytes(bytes) => match self.deliver(at, &bytes, &mut to).await {
                     Ok(None) => {}
                     Ok(Some(end)) => return end,
-                    // The sender learns of this only after everything that is still on its way to it.
-                    Err(_) => drop(back.send(Arrival::now(Piece::Reset)).await),
+                    // The sender gets the reset only after all data that is still queued for it.
+                    Err(_) => drop(reverse_queue.send(Arrival::now(Piece::Reset)).await),
                 },
                 Piece::Closing => {
-                    self.comes_through(at).await;
+                    self.wait_to_forward_end(at).await;
                     let _ = to.shutdown().await;
-                    if closings.fetch_add(1, Ordering::Relaxed) == 1 {
+                    let closed_before = closings.fetch_add(1, Ordering::Relaxed);
+                    if closed_before == 1 {
                         return End::Closed;
                     }
                 }
                 Piece::Reset => {
-                    self.comes_through(at).await;
+                    self.wait_to_forward_end(at).await;
                     return End::Reset;
                 }
             }
         }
     }
 
-    /// Passes bytes on or throws them away. Returns how the connection ended, if it has to be cut within them.
+    /// Forwards or discards bytes. Returns how the connection ended, if it has to be cut within them.
     async fn deliver(&mut self, arrived: Instant, bytes: &[u8], to: &mut WriteHalf<'_>) -> io::Result<Option<End>> {
         let mut rest = bytes;
-        let mut passing = false;
+        let mut has_checked_cut = false;
         while !rest.is_empty() {
-            if !self.passes(arrived).await {
+            if !self.wait_to_forward(arrived).await {
                 self.count(|traffic| traffic.swallowed += rest.len() as u64);
                 return Ok(None);
             }
-            if !passing && let Some(cut) = self.cut_within(rest.len()) {
+            if !has_checked_cut && let Some(cut) = self.cut_within(rest.len()) {
                 to.write_all(&rest[..cut]).await?;
                 self.count(|traffic| traffic.delivered += cut as u64);
                 return Ok(Some(End::Reset));
             }
-            passing = true;
+            has_checked_cut = true;
             tokio::select! {
                 biased;
                 // The flow may have changed.
@@ -225,14 +235,14 @@ impl Lane<'_> {
         Ok(None)
     }
 
-    /// Waits until the flow says whether bytes pass or are thrown away.
-    async fn passes(&mut self, arrived: Instant) -> bool {
+    /// Waits while the flow holds or delays data. Returns true if the data is to be forwarded, false if discarded.
+    async fn wait_to_forward(&mut self, arrived: Instant) -> bool {
         loop {
-            let flow = self.settings.borrow_and_update().flow(self.direction, self.age);
+            let flow = self.settings.borrow_and_update().flow(self.direction, self.generation);
             match flow {
                 Flow::Pass => return true,
                 Flow::Swallow => return false,
-                Flow::Hold => self.changes().await,
+                Flow::Hold => self.wait_for_settings_change().await,
                 Flow::Delay(by) => {
                     let due = arrived + by;
                     if due <= Instant::now() {
@@ -240,55 +250,56 @@ impl Lane<'_> {
                     }
                     tokio::select! {
                         () = sleep_until(due) => {}
-                        () = self.changes() => {}
+                        () = self.wait_for_settings_change() => {}
                     }
                 }
             }
         }
     }
 
-    /// Waits until the end of the stream may be passed on. It is not thrown away.
-    async fn comes_through(&mut self, arrived: Instant) {
-        while !self.passes(arrived).await {
-            self.changes().await;
+    /// Waits until the end of the stream may be forwarded. It is never discarded.
+    async fn wait_to_forward_end(&mut self, arrived: Instant) {
+        while !self.wait_to_forward(arrived).await {
+            self.wait_for_settings_change().await;
         }
     }
 
-    async fn changes(&mut self) {
+    async fn wait_for_settings_change(&mut self) {
         self.settings.changed().await.expect("the network has the sender");
     }
 
     fn cut_within(&self, length: usize) -> Option<usize> {
-        let mut cut = None;
-        if self.direction == Direction::ToClient {
-            self.network.settings.send_if_modified(|settings| {
-                cut = settings.cut_within(length);
-                // Nobody waits for it.
-                false
-            });
+        if self.direction != Direction::ToClient {
+            return None;
         }
+        let mut cut = None;
+        self.shared.settings.send_if_modified(|settings| {
+            cut = settings.cut_within(length);
+            // No task waits for this change, so none is notified.
+            false
+        });
         cut
     }
 
     fn count(&self, count: impl FnOnce(&mut Traffic)) {
-        self.network.counts.send_modify(|counts| count(counts.traffic_mut(self.direction)));
+        self.shared.counts.send_modify(|counts| count(counts.traffic_mut(self.direction)));
     }
 }
 
 /// Counts a connection as open until it is dropped: its task may be aborted.
-struct Open(Arc<Network>);
+struct OpenConnection(Arc<Shared>);
 
-impl Open {
-    fn new(network: &Arc<Network>) -> Self {
-        network.counts.send_modify(|counts| {
+impl OpenConnection {
+    fn new(shared: &Arc<Shared>) -> Self {
+        shared.counts.send_modify(|counts| {
             counts.connections += 1;
             counts.open += 1;
         });
-        Self(Arc::clone(network))
+        Self(Arc::clone(shared))
     }
 }
 
-impl Drop for Open {
+impl Drop for OpenConnection {
     fn drop(&mut self) {
         self.0.counts.send_modify(|counts| counts.open -= 1);
     }

@@ -1,3 +1,4 @@
+//! The counters of a relay.
 use super::flow::Direction;
 
 /// The connection and traffic counters of a relay, since its creation.

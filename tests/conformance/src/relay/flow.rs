@@ -1,3 +1,4 @@
+//! The settings of a relay, which decide how it handles traffic.
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use std::time::Duration;
 pub enum Direction {
     /// From the client to the server: requests.
     ToServer,
-    /// From the server to the client: replies.
+    /// From the server to the client: responses.
     ToClient,
 }
 
@@ -29,35 +30,44 @@ pub enum Flow {
     Hold,
 }
 
-/// What a relay does at present.
+/// The current target and faults of a relay.
 #[derive(Debug)]
 pub(crate) struct Settings {
-    /// Where new connections go.
+    /// The server that new connections are forwarded to.
     pub(crate) target: SocketAddr,
     pub(crate) to_server: Flow,
     pub(crate) to_client: Flow,
     pub(crate) black_hole: bool,
-    /// The age of new connections. A new age begins whenever present connections have to be told apart from later ones.
-    pub(crate) age: u64,
-    /// Connections of earlier ages have to end.
+    /// The generation of new connections. It increases whenever a fault applies only to the existing ones.
+    pub(crate) generation: u64,
+    /// Connections of earlier generations are reset.
     pub(crate) reset_before: u64,
-    /// Connections of earlier ages are in a black hole.
+    /// Connections of earlier generations are in a black hole.
     pub(crate) forgotten_before: u64,
-    /// How many more bytes of reply reach their clients before a connection is reset.
+    /// How many more response bytes reach their clients before a connection is reset.
     pub(crate) cut_after: Option<usize>,
 }
 
 impl Settings {
     pub(crate) fn passing_to(target: SocketAddr) -> Self {
-        let (to_server, to_client) = Default::default();
-        let (age, reset_before, forgotten_before) = Default::default();
-        Self { target, to_server, to_client, black_hole: false, age, reset_before, forgotten_before, cut_after: None }
+        Self {
+            target,
+            to_server: Flow::Pass,
+            to_client: Flow::Pass,
+            black_hole: false,
+            generation: 0,
+            reset_before: 0,
+            forgotten_before: 0,
+            cut_after: None,
+        }
     }
 
-    /// How one direction of a connection of this age flows.
-    pub(crate) fn flow(&self, direction: Direction, age: u64) -> Flow {
+    /// Returns the flow for one direction of a connection of this generation.
+    pub(crate) fn flow(&self, direction: Direction, generation: u64) -> Flow {
+        if self.black_hole || generation < self.forgotten_before {
+            return Flow::Hold;
+        }
         match direction {
-            _ if self.black_hole || age < self.forgotten_before => Flow::Hold,
             Direction::ToServer => self.to_server,
             Direction::ToClient => self.to_client,
         }
@@ -65,7 +75,7 @@ impl Settings {
 
     /// Holds back the traffic of all existing connections.
     pub(crate) fn forget(&mut self) {
-        self.forgotten_before = self.next_age();
+        self.forgotten_before = self.next_generation();
     }
 
     pub(crate) fn set(&mut self, direction: Direction, flow: Flow) {
@@ -75,19 +85,19 @@ impl Settings {
         }
     }
 
-    /// Begins a new age.
-    pub(crate) fn next_age(&mut self) -> u64 {
-        self.age += 1;
-        self.age
+    /// Starts a new generation, and returns its number.
+    pub(crate) fn next_generation(&mut self) -> u64 {
+        self.generation += 1;
+        self.generation
     }
 
-    /// Where in the next `reply` bytes of reply the connection has to be cut, if at all.
-    pub(crate) fn cut_within(&mut self, reply: usize) -> Option<usize> {
+    /// Counts `length` more response bytes. Returns the offset in them at which the connection has to be cut, if any.
+    pub(crate) fn cut_within(&mut self, length: usize) -> Option<usize> {
         let left = self.cut_after.take()?;
-        if left <= reply {
+        if left <= length {
             return Some(left);
         }
-        self.cut_after = Some(left - reply);
+        self.cut_after = Some(left - length);
         None
     }
 }

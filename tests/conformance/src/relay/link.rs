@@ -1,3 +1,4 @@
+//! Implements the suite's network states with a relay.
 use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::{LazyLock, Mutex};
@@ -30,11 +31,11 @@ pub fn link(target: SocketAddr) -> (SocketAddr, impl Fn(Network) + Send + Sync +
     let _runtime = RUNTIME.enter();
     let relay = Relay::start(target).expect("failed to start the relay");
     let address = relay.address();
-    let before = Mutex::new(Network::Healthy);
+    let current = Mutex::new(Network::Healthy);
     let set = move |network| {
         let _runtime = RUNTIME.enter();
-        let before = std::mem::replace(&mut *lock(&before), network);
-        if before == Network::RepliesLost {
+        let previous = std::mem::replace(&mut *lock(&current), network);
+        if previous == Network::RepliesLost {
             relay.reset();
         }
         if network != Network::Forgotten {

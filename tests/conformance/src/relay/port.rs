@@ -1,10 +1,12 @@
+//! Reserves local ports for servers and relays.
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use tokio::net::{TcpListener, TcpSocket};
 
-/// How many connections may wait to be accepted: more than any test makes at once. The system's limit holds if it is lower.
+/// How many connections may wait to be accepted: more than any test opens concurrently. The system's limit applies if
+/// it is lower.
 const BACKLOG: u32 = 4096;
 
 /// A port on 127.0.0.1 that is reserved for one listener until the last clone of this value is dropped.
@@ -28,12 +30,12 @@ impl Port {
     ///
     /// Returns the OS error if no port or file descriptor is available.
     pub fn reserve() -> io::Result<Self> {
-        Self::reserved_by(reusing(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?)
+        Self::reserved_by(bind_reusable(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?)
     }
 
     fn reserved_by(socket: TcpSocket) -> io::Result<Self> {
         let address = socket.local_addr()?;
-        let reservation = cfg!(target_os = "linux").then(|| Arc::new(Reservation(socket)));
+        let reservation = if cfg!(target_os = "linux") { Some(Arc::new(Reservation(socket))) } else { None };
         Ok(Self { _reservation: reservation, address })
     }
 
@@ -68,7 +70,7 @@ impl Port {
     /// Listens on the port. It fails with `AddrInUse` if another socket does.
     #[doc(hidden)]
     pub fn listen(&self) -> io::Result<TcpListener> {
-        reusing(self.address)?.listen(BACKLOG)
+        bind_reusable(self.address)?.listen(BACKLOG)
     }
 }
 
@@ -86,7 +88,7 @@ impl Drop for Reservation {
 }
 
 /// A bound socket that lets another one bind to the same port, as long as only one of them listens.
-fn reusing(address: SocketAddr) -> io::Result<TcpSocket> {
+fn bind_reusable(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
@@ -105,7 +107,7 @@ mod tests {
         let numbers = HashSet::<u16>::from_iter((0..1000).map(|index| {
             let port = Port::reserve().unwrap();
             // A server may still be listening when its port is dropped.
-            let _listener = (index % 2 == 0).then(|| port.listen().unwrap());
+            let _listener = if index % 2 == 0 { Some(port.listen().unwrap()) } else { None };
             let number = port.number();
             drop(port);
             number

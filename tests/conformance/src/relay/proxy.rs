@@ -1,3 +1,4 @@
+//! The relay, and the methods that inject its faults.
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -8,7 +9,7 @@ use rustix::net::{Shutdown, shutdown};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::connection::{Network, connection, reset_on_close};
+use super::connection::{Shared, reset_on_close, serve_connection};
 use super::counts::Counts;
 use super::flow::{Direction, Flow, Settings};
 use super::port::Port;
@@ -35,7 +36,7 @@ use super::port::Port;
 /// another one. Dropping the relay closes its connections.
 #[derive(Debug)]
 pub struct Relay {
-    network: Arc<Network>,
+    shared: Arc<Shared>,
     accepting: AbortHandle,
 }
 
@@ -59,14 +60,14 @@ impl Relay {
         let port = Port::reserve()?;
         let listener = Mutex::new(Some(port.listen()?));
         let settings = watch::Sender::new(Settings::passing_to(target));
-        let network = Arc::new(Network { port, listener, settings, counts: watch::Sender::default() });
-        let accepting = tokio::spawn(accept(Arc::clone(&network))).abort_handle();
-        Ok(Self { network, accepting })
+        let shared = Arc::new(Shared { port, listener, settings, counts: watch::Sender::default() });
+        let accepting = tokio::spawn(accept(Arc::clone(&shared))).abort_handle();
+        Ok(Self { shared, accepting })
     }
 
     /// Returns the address that clients connect to.
     pub fn address(&self) -> SocketAddr {
-        self.network.port.address()
+        self.shared.port.address()
     }
 
     /// Forwards new connections to the server at `target`. Existing connections are unaffected.
@@ -91,15 +92,15 @@ impl Relay {
 
     /// Resets all existing connections on both sides, even during a black hole. New connections are unaffected.
     pub fn reset(&self) {
-        let listener = lock(&self.network.listener);
+        let listener = lock(&self.shared.listener);
         if let Some(listener) = &*listener {
-            // The system has accepted these connections, and the relay has not taken them yet.
+            // These connections are in the backlog: the kernel has accepted them, but the relay has not.
             while let Ok(waiting) = rustix::net::accept(listener) {
-                self.network.counts.send_modify(|counts| counts.connections += 1);
+                self.shared.counts.send_modify(|counts| counts.connections += 1);
                 reset_on_close(&waiting);
             }
         }
-        self.change(|settings| settings.reset_before = settings.next_age());
+        self.change(|settings| settings.reset_before = settings.next_generation());
     }
 
     /// Silently blocks traffic on existing connections while new ones work, as after a router restart. The blocked data
@@ -110,7 +111,7 @@ impl Relay {
 
     /// Refuses new connections, as if no server were running. Existing connections are unaffected.
     pub fn refuse(&self) {
-        let mut slot = lock(&self.network.listener);
+        let mut slot = lock(&self.shared.listener);
         if let Some(listener) = slot.take() {
             // A child process has a copy of the socket until it calls exec, so closing it may not stop the listening.
             let _ = shutdown(&listener, Shutdown::Read);
@@ -136,20 +137,23 @@ impl Relay {
 
     /// Heals the relay and applies `change` atomically, so that no held traffic passes in between.
     pub(crate) fn heal_and(&self, change: impl FnOnce(&mut Settings)) {
-        let mut listener = lock(&self.network.listener);
+        let mut listener = lock(&self.shared.listener);
         if listener.is_none() {
-            *listener = Some(self.network.port.listen().expect("failed to listen on the relay's reserved port"));
+            *listener = Some(self.shared.port.listen().expect("failed to listen on the relay's reserved port"));
         }
         self.change(|settings| {
-            let (age, reset_before) = (settings.age, settings.reset_before);
-            *settings = Settings { age, reset_before, ..Settings::passing_to(settings.target) };
+            *settings = Settings {
+                generation: settings.generation,
+                reset_before: settings.reset_before,
+                ..Settings::passing_to(settings.target)
+            };
             change(settings);
         });
     }
 
     /// Returns the current counters.
     pub fn counts(&self) -> Counts {
-        *self.network.counts.borrow()
+        *self.shared.counts.borrow()
     }
 
     /// Waits until the counters satisfy the predicate `holds`, and returns them. Use this, for example, to wait for a
@@ -159,12 +163,12 @@ impl Relay {
     ///
     /// Dropping the future has no side effects.
     pub async fn until(&self, mut holds: impl FnMut(&Counts) -> bool) -> Counts {
-        let mut counts = self.network.counts.subscribe();
+        let mut counts = self.shared.counts.subscribe();
         *counts.wait_for(|counts| holds(counts)).await.expect("the relay has the sender")
     }
 
     fn change(&self, change: impl FnOnce(&mut Settings)) {
-        self.network.settings.send_modify(change);
+        self.shared.settings.send_modify(change);
     }
 }
 
@@ -174,15 +178,15 @@ impl Drop for Relay {
     }
 }
 
-/// Accepts connections until it is aborted, and ends them then.
-async fn accept(network: Arc<Network>) {
+/// Accepts connections until it is aborted, which also closes them.
+async fn accept(shared: Arc<Shared>) {
     let mut connections = JoinSet::new();
-    let mut settings = network.settings.subscribe();
+    let mut settings = shared.settings.subscribe();
     loop {
         tokio::select! {
-            accepted = network.next() => match accepted {
-                Ok((client, age)) => {
-                    connections.spawn(connection(client, Arc::clone(&network), age));
+            accepted = shared.accept() => match accepted {
+                Ok((client, generation)) => {
+                    connections.spawn(serve_connection(client, Arc::clone(&shared), generation));
                 }
                 // There are too many open files. Some may be closed soon.
                 Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
@@ -206,11 +210,11 @@ mod tests {
     async fn a_copy_of_the_listening_socket_prevents_neither_refusing_nor_healing() {
         let target = Port::reserve().unwrap();
         let relay = Relay::to(target.address()).await.unwrap();
-        let _copy = lock(&relay.network.listener).as_ref().unwrap().as_fd().try_clone_to_owned().unwrap();
+        let _copy = lock(&relay.shared.listener).as_ref().unwrap().as_fd().try_clone_to_owned().unwrap();
         relay.refuse();
         let error = TcpStream::connect(relay.address()).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
         relay.heal();
-        assert_eq!(relay.network.port.listen().unwrap_err().kind(), io::ErrorKind::AddrInUse);
+        assert_eq!(relay.shared.port.listen().unwrap_err().kind(), io::ErrorKind::AddrInUse);
     }
 }

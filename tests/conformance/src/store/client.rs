@@ -14,7 +14,8 @@ use crate::suite::failure::{bail, ensure, fail_with_error};
 use crate::suite::network::Link;
 use crate::trial::hooks::UNDECLARED_HOOK;
 
-/// Its methods log each call, and fail the case after an error. A case that expects one calls `store` directly.
+/// A client of the store. Its methods log each call, and fail the case after an error. A case that expects an error
+/// calls `store` directly.
 pub(crate) struct StoreClient {
     pub(crate) store: AnyStore,
     trial: Trial,
@@ -106,7 +107,10 @@ impl StoreClient {
         let record = self.record(key);
         let write = self.store.write(key, previous.map(|state| &state.version), &record);
         let call = format!("write({:?}) over {}", key.name.as_str(), describe(previous));
-        let result = |state: &Option<State>| state.as_ref().map_or("conflict".into(), |state| describe(Some(state)));
+        let result = |state: &Option<State>| match state {
+            Some(state) => describe(Some(state)),
+            None => "conflict".to_owned(),
+        };
         let written = self.call(call, write, result).await?;
         if let Some(state) = &written {
             ensure!(state.record.as_ref() == Ok(&record), "write must return the new state, got {:?}", state.record);

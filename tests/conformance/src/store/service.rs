@@ -1,3 +1,4 @@
+//! The service of a store under test, and the hooks that are derived from the store.
 use std::fmt;
 use std::sync::Arc;
 
@@ -27,7 +28,9 @@ impl StoreService {
     /// called outside a runtime.
     pub fn new<S: Store>(open: impl Fn() -> S + Send + Sync + 'static) -> Self {
         let open = Arc::new(open);
-        let [for_backend, for_evict, for_look] = [(); 3].map(|()| Arc::clone(&open));
+        let for_backend = Arc::clone(&open);
+        let for_evict = Arc::clone(&open);
+        let for_look = Arc::clone(&open);
         let service = Service::new(move || RecordBackend::<S>::new(for_backend()))
             .with_evict(move |name| evict(for_evict(), name))
             .with_look(move |name| entries(for_look(), name));
@@ -83,8 +86,10 @@ async fn evict(store: impl Store, name: LockName) {
         let mut record = stored.record.expect("the record is invalid");
         record.holders.clear();
         record.nonce = OwnerId::random().to_string();
-        if store.write(&key, Some(&stored.version), &record).await.expect("the write failed").is_some() {
-            return store.close();
+        let written = store.write(&key, Some(&stored.version), &record).await.expect("the write failed");
+        if written.is_some() {
+            store.close();
+            return;
         }
     }
 }
@@ -94,7 +99,9 @@ async fn entries(store: impl Store, name: LockName) -> Vec<Entry> {
     store.close();
     let Some(stored) = snapshot.stored else { return Vec::new() };
     let record = stored.record.expect("the record is invalid");
-    let deadlines = record.holders.iter().map(|entry| entry.deadline).chain(record.waiters().map(|(_, end)| end));
+    let holder_deadlines = record.holders.iter().map(|entry| entry.deadline);
+    let waiter_deadlines = record.waiters().map(|(_, deadline)| deadline);
+    let deadlines = holder_deadlines.chain(waiter_deadlines);
     let remaining = deadlines.map(|deadline| deadline.since(snapshot.now)).filter(|left| !left.is_zero());
     remaining.map(|remaining| Entry::new().with_remaining(remaining)).collect()
 }

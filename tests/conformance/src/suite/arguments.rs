@@ -32,12 +32,18 @@ impl Options {
         let mut arguments = arguments.into_iter();
         while let Some(argument) = arguments.next() {
             let text = argument.to_str().unwrap_or_default();
-            let (name, inline) = text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value.into())));
-            let mut value = || inline.clone().or_else(|| arguments.next()).ok_or(format!("{name} requires a value"));
+            let (name, inline_value) = match text.split_once('=') {
+                Some((name, value)) => (name, Some(OsString::from(value))),
+                None => (text, None),
+            };
+            let mut read_value = || match &inline_value {
+                Some(value) => Ok(value.clone()),
+                None => arguments.next().ok_or(format!("{name} requires a value")),
+            };
             match name {
-                "--suite" => options.version = Some(parse_version(&value()?)?),
-                "--report" => options.report = Some(value()?.into()),
-                "--junit" => options.junit = Some(value()?.into()),
+                "--suite" => options.version = Some(parse_version(&read_value()?)?),
+                "--report" => options.report = Some(read_value()?.into()),
+                "--junit" => options.junit = Some(read_value()?.into()),
                 _ if text == "--strict" => options.is_strict = true,
                 _ if text == "--fail-if-empty" => options.fails_if_empty = true,
                 _ => options.rest.push(argument),
@@ -48,10 +54,14 @@ impl Options {
 }
 
 fn parse_version(text: &OsString) -> Result<u32, String> {
-    let version =
-        if text == "latest" { Some(Suite::VERSION) } else { text.to_str().and_then(|text| text.parse().ok()) };
-    let version = version.filter(|version| (1..=Suite::VERSION).contains(version));
-    version.ok_or_else(|| format!("invalid --suite: expected 1 to {}, or latest", Suite::VERSION))
+    if text == "latest" {
+        return Ok(Suite::VERSION);
+    }
+    let number = text.to_str().and_then(|text| text.parse().ok());
+    match number {
+        Some(version @ 1..=Suite::VERSION) => Ok(version),
+        _ => Err(format!("invalid --suite: expected 1 to {}, or latest", Suite::VERSION)),
+    }
 }
 
 #[cfg(test)]

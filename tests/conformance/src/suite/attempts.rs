@@ -25,8 +25,13 @@ impl Suite {
         }
         // With paused time, each case has its own service.
         let restarts = case.needs.contains(&Need::Restart) && !self.paused_time;
-        let _exclusive = restarts.then(|| self.restart_lock.write().unwrap_or_else(PoisonError::into_inner));
-        let _shared = (!restarts).then(|| self.restart_lock.read().unwrap_or_else(PoisonError::into_inner));
+        let _exclusive;
+        let _shared;
+        if restarts {
+            _exclusive = self.restart_lock.write().unwrap_or_else(PoisonError::into_inner);
+        } else {
+            _shared = self.restart_lock.read().unwrap_or_else(PoisonError::into_inner);
+        }
         let mut time_scale = self.time_scale;
         let mut attempts = 1;
         loop {
@@ -38,7 +43,8 @@ impl Suite {
                 }
                 Err(AttemptFailure { failure, is_retryable: true }) if attempts < MAX_ATTEMPTS => {
                     on_retry(failure);
-                    (attempts, time_scale) = (attempts + 1, time_scale.doubled());
+                    attempts += 1;
+                    time_scale = time_scale.doubled();
                 }
                 Err(failed) => return Outcome::Failed(failed.failure),
             }
@@ -47,14 +53,16 @@ impl Suite {
 
     fn configuration_error(&self) -> Option<String> {
         let service = self.service().ok()?;
-        let problem = match (self.connect.is_some(), service.address.is_some()) {
-            _ if self.has_store && service.store.is_none() => "Suite::for_store needs a StoreService",
-            _ if !self.has_store && service.store.is_some() => "a StoreService needs Suite::for_store",
-            (true, false) => {
-                "Suite::with_processes needs Service::with_address, so that child processes can find the service"
-            }
-            (false, true) => "Service::with_address needs Suite::with_processes, which is the only user of the address",
-            _ => return None,
+        let problem = if self.has_store && service.store.is_none() {
+            "Suite::for_store needs a StoreService"
+        } else if !self.has_store && service.store.is_some() {
+            "a StoreService needs Suite::for_store"
+        } else if self.connect.is_some() && service.address.is_none() {
+            "Suite::with_processes needs Service::with_address, so that child processes can find the service"
+        } else if self.connect.is_none() && service.address.is_some() {
+            "Service::with_address needs Suite::with_processes, which is the only user of the address"
+        } else {
+            return None;
         };
         Some(format!("invalid suite configuration for {}: {problem}", self.name))
     }
@@ -74,13 +82,12 @@ impl Suite {
             trial.outlast_lock_delay().await;
             (case.body)(&trial).await;
         };
-        let run = catch_unwind(AssertUnwindSafe(|| runtime.block_on(async { timeout(limit, body).await })));
-        let result = match run {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => {
-                let message = format!("the case timed out after {limit:?}");
-                Err(Failure::new(Evidence::Silence, message).into())
-            }
+        let run = || {
+            let finished = runtime.block_on(async { timeout(limit, body).await });
+            finished.map_err(|_| Failure::new(Evidence::Silence, format!("the case timed out after {limit:?}")))
+        };
+        let result = match catch_unwind(AssertUnwindSafe(run)) {
+            Ok(finished) => finished.map_err(AttemptFailure::from),
             Err(panic) => Err(AttemptFailure::from(panic)),
         };
         runtime.block_on(trial.end());

@@ -24,30 +24,27 @@ impl Suite {
         expected.retain(|entry| !REMOVED.contains(&entry.as_str()));
         // Expected skips can be derived from the list of cases, which includes those of later versions.
         expected.retain(|entry| !cases::all().any(|case| case.since > self.version && case.name() == *entry));
+        let mut problems = Vec::new();
+        let mut skipped = Vec::new();
         let checked = self.with_environment(|environment| {
-            let (mut problems, mut skipped) = (Vec::new(), Vec::new());
             for case in cases::all().filter(|case| case.since <= self.version) {
                 let name = case.name();
-                let before = expected.len();
+                let is_expected = expected.contains(&name);
                 expected.retain(|entry| *entry != name);
-                let reason = case.backend_skip_reason(environment);
-                if reason.is_some() {
+                if let Some(reason) = case.backend_skip_reason(environment) {
                     skipped.push(format!("{name:?},"));
-                }
-                match (reason, expected.len() < before) {
-                    (Some(reason), false) if !OPTIONAL_SKIPS.contains(&name.as_str()) => {
+                    if !is_expected && !OPTIONAL_SKIPS.contains(&name.as_str()) {
                         problems.push(format!("{name:?} is skipped unexpectedly: it {reason}"));
                     }
-                    (None, true) => problems.push(format!("{name:?} is an expected skip, but is not skipped")),
-                    _ => {}
+                } else if is_expected {
+                    problems.push(format!("{name:?} is an expected skip, but is not skipped"));
                 }
             }
-            (problems, skipped)
         });
-        let (mut problems, skipped) = match checked {
-            Ok(checked) => checked,
-            Err(reason) => return Outcome::Unavailable(reason),
-        };
+        if let Err(reason) = checked {
+            return Outcome::Unavailable(reason);
+        }
+        // The remaining entries matched no case.
         problems.extend(expected.iter().map(|entry| format!("{entry:?} is an expected skip, but no such case exists")));
         if problems.is_empty() {
             return Outcome::Passed;

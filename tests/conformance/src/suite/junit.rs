@@ -14,12 +14,15 @@ type Xml = Writer<Vec<u8>>;
 /// Returns a document with a `testsuite` for each suite, which has its selected cases.
 pub(super) fn render(runs: &[(&Suite, &Results)]) -> String {
     let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
-    let written = xml.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None))).and_then(|()| {
-        let suites = |xml: &mut Xml| runs.iter().try_for_each(|(suite, results)| write_suite(xml, suite, results));
-        xml.create_element("testsuites").with_attribute(("name", "conformance")).write_inner_content(suites).map(drop)
-    });
-    written.expect("writing to memory cannot fail");
+    write_document(&mut xml, runs).expect("writing to memory cannot fail");
     String::from_utf8_lossy(&xml.into_inner()).into_owned() + "\n"
+}
+
+fn write_document(xml: &mut Xml, runs: &[(&Suite, &Results)]) -> io::Result<()> {
+    xml.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
+    let suites = |xml: &mut Xml| runs.iter().try_for_each(|(suite, results)| write_suite(xml, suite, results));
+    xml.create_element("testsuites").with_attribute(("name", "conformance")).write_inner_content(suites)?;
+    Ok(())
 }
 
 fn write_suite(xml: &mut Xml, suite: &Suite, results: &Results) -> io::Result<()> {

@@ -269,8 +269,12 @@ impl Suite {
 
     /// Returns this suite's cases: those of its [store](Self::for_store), and then [`cases()`](crate::cases()).
     pub fn cases(&self) -> impl Iterator<Item = &'static Case> + use<> {
-        let for_store = self.has_store.then(cases::store::all);
-        for_store.into_iter().flatten().chain(cases::all())
+        let mut all = Vec::new();
+        if self.has_store {
+            all.extend(cases::store::all());
+        }
+        all.extend(cases::all());
+        all.into_iter()
     }
 
     /// Runs a single case and returns its outcome.

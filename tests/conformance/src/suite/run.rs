@@ -1,7 +1,8 @@
 //! The suite as a test program: its arguments, what it prints, and its report.
 use std::ffi::OsString;
 use std::fs;
-use std::io::Write;
+use std::io::{self, Write};
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -16,6 +17,12 @@ use crate::{Case, Suite};
 
 /// The name of the test that compares the actual skips with the expected ones.
 const EXPECTED_SKIPS_TEST: &str = "suite::the_skipped_cases_are_the_expected_ones";
+
+/// A suite, and the results of its cases so far.
+struct SuiteRun {
+    suite: Suite,
+    results: Results,
+}
 
 impl Suite {
     /// Runs the suite as a test binary and returns the exit code for `main`.
@@ -65,7 +72,10 @@ pub fn is_asked_by_a_case() -> bool {
 
 fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     if let Some(address) = std::env::var_os(ADDRESS) {
-        return suites.into_iter().next().map_or(ExitCode::SUCCESS, |suite| suite.serve(&address.to_string_lossy()));
+        return match suites.into_iter().next() {
+            Some(suite) => suite.serve(&address.to_string_lossy()),
+            None => ExitCode::SUCCESS,
+        };
     }
     let options = match Options::parse(arguments) {
         Ok(options) => options,
@@ -80,19 +90,19 @@ fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Ite
     let runs = Vec::from_iter(suites.into_iter().map(|mut suite| {
         suite.version = options.version.unwrap_or(suite.version);
         suite.is_strict |= options.is_strict;
-        Arc::new((suite, Results::default()))
+        Arc::new(SuiteRun { suite, results: Results::default() })
     }));
     let mut arguments = Arguments::from_iter(&options.rest);
     for filter in arguments.filter.iter_mut().chain(&mut arguments.skip) {
         *filter = former_names::updated(filter);
     }
-    arguments.test_threads.get_or_insert(runs.iter().map(|run| run.0.parallelism).sum());
+    arguments.test_threads.get_or_insert(runs.iter().map(|run| run.suite.parallelism).sum());
     let prefix = |suite: &Suite| if runs.len() == 1 { String::new() } else { format!("{}::", suite.name) };
-    let tests = Vec::from_iter(runs.iter().flat_map(|run| tests(run, &prefix(&run.0), &arguments)));
+    let tests = Vec::from_iter(runs.iter().flat_map(|run| tests(run, &prefix(&run.suite), &arguments)));
     let matches_nothing = tests.iter().all(|test| arguments.is_filtered_out(test));
     let mut status = libtest_mimic::run(&arguments, tests).exit_code();
 
-    let runs = Vec::from_iter(runs.iter().map(|run| (&run.0, &run.1)));
+    let runs = Vec::from_iter(runs.iter().map(|run| (&run.suite, &run.results)));
     print_summary(&runs, &arguments, matches_nothing);
     let is_empty =
         if arguments.list { matches_nothing } else { !runs.iter().any(|(_, results)| results.has_run_a_case()) };
@@ -100,10 +110,17 @@ fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Ite
         eprintln!("error: no conformance case ran; check the filter, --suite and the reasons for skips");
         status = ExitCode::FAILURE;
     }
-    let json = options.report.map(|file| (file, json::render(&runs)));
-    let junit = options.junit.filter(|_| !arguments.list).map(|file| (file, junit::render(&runs)));
-    for (file, text) in json.into_iter().chain(junit) {
-        if let Err(error) = file.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&file, text)) {
+    let mut reports = Vec::new();
+    if let Some(file) = options.report {
+        reports.push((file, json::render(&runs)));
+    }
+    if let Some(file) = options.junit
+        && !arguments.list
+    {
+        reports.push((file, junit::render(&runs)));
+    }
+    for (file, text) in reports {
+        if let Err(error) = write_report(&file, &text) {
             eprintln!("error: cannot write the report {}: {error}", file.display());
             status = ExitCode::FAILURE;
         }
@@ -111,16 +128,23 @@ fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Ite
     status
 }
 
+fn write_report(file: &Path, text: &str) -> io::Result<()> {
+    if let Some(directory) = file.parent() {
+        fs::create_dir_all(directory)?;
+    }
+    fs::write(file, text)
+}
+
 /// Returns a suite's tests, with `prefix` before their names.
-fn tests(run: &Arc<(Suite, Results)>, prefix: &str, arguments: &Arguments) -> Vec<libtest_mimic::Trial> {
+fn tests(run: &Arc<SuiteRun>, prefix: &str, arguments: &Arguments) -> Vec<libtest_mimic::Trial> {
     let test = |case: &'static Case| {
         // A runner that starts a process for each case (cargo nextest) lists the ignored tests in advance. In a normal
         // run, the reason can be printed instead.
-        let is_ignored = (arguments.list || arguments.ignored) && matches!(run.0.skip_reason(case), Ok(Some(_)));
+        let is_ignored = (arguments.list || arguments.ignored) && matches!(run.suite.skip_reason(case), Ok(Some(_)));
         let name = format!("{prefix}{}", case.name());
         let run = Arc::clone(run);
         let test = libtest_mimic::Trial::ignorable_test(name.clone(), move || {
-            let (suite, results) = &*run;
+            let SuiteRun { suite, results } = &*run;
             let outcome = results.record(&case.name(), case.since, |retries| {
                 suite.run_case(case, |failure| {
                     summary::print_retry(&name, &failure);
@@ -131,10 +155,15 @@ fn tests(run: &Arc<(Suite, Results)>, prefix: &str, arguments: &Arguments) -> Ve
         });
         test.with_ignored_flag(is_ignored)
     };
-    let mut tests = Vec::from_iter(run.0.cases().map(test));
-    if run.0.checked_skips().is_some() {
+    let mut tests = Vec::from_iter(run.suite.cases().map(test));
+    if run.suite.checked_skips().is_some() {
         let run = Arc::clone(run);
-        let check = move || completion(run.1.record(EXPECTED_SKIPS_TEST, 0, |_| run.0.check_skips()), in_ci());
+        let check = move || {
+            // Version 0 marks a test that is not a case.
+            let since = 0;
+            let outcome = run.results.record(EXPECTED_SKIPS_TEST, since, |_| run.suite.check_skips());
+            completion(outcome, in_ci())
+        };
         tests.push(libtest_mimic::Trial::ignorable_test(format!("{prefix}{EXPECTED_SKIPS_TEST}"), check));
     }
     tests
@@ -150,19 +179,18 @@ fn print_summary(runs: &[(&Suite, &Results)], arguments: &Arguments, matches_not
         text.extend(lines.into_iter().map(|line| line + "\n"));
     }
     if matches_nothing && !arguments.ignored {
-        let filter = arguments.filter.as_ref().map_or_else(|| "s".to_owned(), |filter| format!(" {filter:?}"));
-        text += &format!("No conformance case matches the filter{filter}, so nothing was checked.\n");
+        let filter = match &arguments.filter {
+            Some(filter) => format!("filter {filter:?}"),
+            None => "filters".to_owned(),
+        };
+        text += &format!("No conformance case matches the {filter}, so nothing was checked.\n");
     }
     // Programs parse a listing and JSON. Either stream may be closed.
     let is_parsed = arguments.list || arguments.format == Some(FormatSetting::Json);
-    let _ = if is_parsed {
-        std::io::stderr().write_all(text.as_bytes())
-    } else {
-        std::io::stdout().write_all(text.as_bytes())
-    };
+    let _ = if is_parsed { io::stderr().write_all(text.as_bytes()) } else { io::stdout().write_all(text.as_bytes()) };
 }
 
-/// The outcome for the test runner. On a laptop, a missing service is not a failure.
+/// The outcome for the test runner. Outside CI, a missing service is not a failure.
 fn completion(outcome: Outcome, in_ci: bool) -> Result<Completion, Failed> {
     match outcome {
         Outcome::Passed => Ok(Completion::Completed),

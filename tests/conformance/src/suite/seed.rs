@@ -19,10 +19,13 @@ impl Seed {
     ///
     /// Panics if the variable is not an unsigned integer.
     pub(crate) fn from_environment(case: &str) -> Self {
-        let parse = |text: String| {
-            text.parse().unwrap_or_else(|_| panic!("invalid {VARIABLE} {text:?}: expected an unsigned integer"))
+        let number = match std::env::var(VARIABLE) {
+            Ok(text) => {
+                text.parse().unwrap_or_else(|_| panic!("invalid {VARIABLE} {text:?}: expected an unsigned integer"))
+            }
+            Err(_) => fastrand::u64(..),
         };
-        let seed = Self(std::env::var(VARIABLE).map_or_else(|_| fastrand::u64(..), parse));
+        let seed = Self(number);
         // In one write, since other threads print too. Standard error may be closed.
         let _ = std::io::stderr().write_all(format!("{case}: {seed}\n").as_bytes());
         seed

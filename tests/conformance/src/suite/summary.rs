@@ -45,9 +45,14 @@ fn skips(cases: &[&CaseResult]) -> Vec<String> {
 }
 
 fn unchecked_rules(cases: &[&CaseResult]) -> Vec<String> {
-    let row =
-        |case: &&CaseResult| Some(format!("  {} ({})", case.name, case.skip_reason()?.strip_prefix(NOT_CHECKED)?));
-    let rows = BTreeSet::from_iter(cases.iter().filter_map(row));
+    let mut rows = BTreeSet::new();
+    for case in cases {
+        if let Some(reason) = case.skip_reason()
+            && let Some(unmet) = reason.strip_prefix(NOT_CHECKED)
+        {
+            rows.insert(format!("  {} ({unmet})", case.name));
+        }
+    }
     if rows.is_empty() {
         return Vec::new();
     }
@@ -59,7 +64,7 @@ fn retries(cases: &[&CaseResult]) -> Vec<String> {
     let retried = Vec::from_iter(cases.iter().filter(|case| !case.retries.is_empty()));
     if retried.is_empty() {
         let has_run = cases.iter().any(|case| case.attempts() > 0);
-        return Vec::from_iter(has_run.then(|| "No case was retried.".to_owned()));
+        return if has_run { vec!["No case was retried.".to_owned()] } else { Vec::new() };
     }
     let heading = format!("Retried {}, which --strict would fail:", count(retried.len(), "case"));
     let rows = retried.iter().map(|case| format!("  {} ({} attempts)", case.name, case.attempts()));
@@ -67,14 +72,15 @@ fn retries(cases: &[&CaseResult]) -> Vec<String> {
 }
 
 fn newer_cases(newer: &[&CaseResult], version: u32) -> Option<String> {
+    if newer.is_empty() {
+        return None;
+    }
     let groups = BTreeSet::from_iter(newer.iter().filter_map(|case| case.name.split("::").next()));
-    (!newer.is_empty()).then(|| {
-        format!(
-            "Suite version {version} left out {} ({}). To include them, pass --suite latest.",
-            count(newer.len(), "newer case"),
-            Vec::from_iter(groups).join(", ")
-        )
-    })
+    Some(format!(
+        "Suite version {version} left out {} ({}). To include them, pass --suite latest.",
+        count(newer.len(), "newer case"),
+        Vec::from_iter(groups).join(", ")
+    ))
 }
 
 fn count(number: usize, noun: &str) -> String {

@@ -117,11 +117,16 @@ fn a_panic_of_the_evict_hook_is_retried_only_if_the_lease_may_have_expired() {
 
 #[test]
 fn a_claim_that_outlives_its_ttl_is_retried_only_after_a_call_that_may_have_been_resent() {
+    #[derive(PartialEq)]
+    enum Role {
+        Holder,
+        Waiter,
+    }
     /// A copy of the request arrives after the response to a call that took `millis`.
-    async fn renewed_late(t: &Trial, millis: u64, is_waiter: bool) {
+    async fn renewed_late(t: &Trial, millis: u64, role: Role) {
         let mut holder = t.contender();
         let mut idle = t.contender().with_ttl(t.ttl()).queueing();
-        if is_waiter {
+        if role == Role::Waiter {
             holder.acquires().await;
         }
         idle.tries_to_acquire().await;
@@ -141,9 +146,9 @@ fn a_claim_that_outlives_its_ttl_is_retried_only_after_a_call_that_may_have_been
         let outcome = suite.with_paused_time().run_case(&case(&[], body), |_| retries += 1);
         (retries, message(outcome).contains("slow enough to be resent"))
     };
-    assert_eq!(result(|t| Box::pin(renewed_late(t, 99, false))), (0, false));
-    assert_eq!(result(|t| Box::pin(renewed_late(t, 100, false))), (3, true));
-    assert_eq!(result(|t| Box::pin(renewed_late(t, 100, true))), (3, true));
+    assert_eq!(result(|t| Box::pin(renewed_late(t, 99, Role::Holder))), (0, false));
+    assert_eq!(result(|t| Box::pin(renewed_late(t, 100, Role::Holder))), (3, true));
+    assert_eq!(result(|t| Box::pin(renewed_late(t, 100, Role::Waiter))), (3, true));
 }
 
 #[test]

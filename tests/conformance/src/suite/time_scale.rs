@@ -39,7 +39,7 @@ impl TimeScale {
     }
 
     fn try_scaled(self, factor: f64) -> Option<Self> {
-        (factor.is_finite() && factor > 0.0).then_some(Self { scale: self.scale * factor })
+        if factor.is_finite() && factor > 0.0 { Some(Self { scale: self.scale * factor }) } else { None }
     }
 
     pub(crate) fn short_ttl(self, capabilities: &Capabilities) -> Duration {

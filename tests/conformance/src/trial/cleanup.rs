@@ -15,7 +15,7 @@ use crate::trial::instance::Instance;
 /// A number of locks or waiters that is large, but that a real service still handles quickly.
 pub(super) const MANY: usize = 300;
 
-/// What has to be closed or deleted when a case ends. Errors are ignored, since they say nothing about the case.
+/// What has to be closed or deleted when a case ends. Errors are ignored, since they do not affect the outcome.
 #[derive(Default)]
 pub(super) struct Cleanup {
     backends: Mutex<Vec<Instance>>,
@@ -72,7 +72,8 @@ pub(super) async fn force_release_all(service: &Service, prefix: &LockName, limi
             let Ok(page) = backend.list(prefix.as_str(), None).await else { return };
             let mut has_changed = false;
             for holder in page.items {
-                has_changed |= matches!(backend.force_release(&holder.name, None).await, Ok(Release::Released));
+                let result = backend.force_release(&holder.name, None).await;
+                has_changed |= matches!(result, Ok(Release::Released));
             }
             if !has_changed {
                 return;

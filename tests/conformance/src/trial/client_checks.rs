@@ -94,7 +94,8 @@ impl GuardChecks for LockGuard {
 
     #[track_caller]
     fn excludes(&self, rival: &Lock) -> impl Future<Output = ()> + Send {
-        let (at, rival) = (Location::caller(), rival.clone());
+        let at = Location::caller();
+        let rival = rival.clone();
         async move {
             let result = rival.try_acquire().await;
             self.still_holds();
@@ -178,7 +179,8 @@ pub(crate) fn ensure_held(lease: &Arc<Lease>) {
 }
 
 async fn releases(guard: &LockGuard, at: CallSite) {
-    let (start, remaining) = (Instant::now(), guard.remaining());
+    let start = Instant::now();
+    let remaining = guard.remaining();
     let was_slow = || !remaining.is_zero() && start.elapsed() >= remaining.min(SLOW_RESPONSE);
     match guard.release().await {
         Ok(Release::Released) => {}

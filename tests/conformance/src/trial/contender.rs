@@ -17,7 +17,7 @@ use crate::trial::cancellation::cancel_after_polls;
 use crate::trial::instance::Instance;
 
 /// A backend may resend a request that is this slow. If the second copy of a release finds no grant, the backend cannot
-/// always tell whether the first copy or a force-release removed it.
+/// always determine whether the first copy or a force-release removed it.
 const MAY_BE_RESENT: Duration = Duration::from_millis(400);
 
 /// A claim and its backend: a client of one lock, without the retries and extensions of `LockClient`.
@@ -68,8 +68,15 @@ impl Trial {
 impl Contender {
     pub(crate) fn new(trial: &Trial, label: String, backend: Instance, name: LockName) -> Self {
         let claim = Claim::new(name, trial.long_ttl());
-        let (is_unreleased, may_have_resent) = Default::default();
-        Self { trial: trial.clone(), label, backend, claim, last_grant: None, is_unreleased, may_have_resent }
+        Self {
+            trial: trial.clone(),
+            label,
+            backend,
+            claim,
+            last_grant: None,
+            is_unreleased: AtomicBool::new(false),
+            may_have_resent: AtomicBool::new(false),
+        }
     }
 
     /// Returns another claim for the same lock, on the same backend instance.
@@ -197,9 +204,8 @@ impl Contender {
             let timed = self.send_extend(at).await;
             // While some of its servers are down, a quorum cannot confirm that a grant has expired.
             let is_unconfirmed = timed.response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
-            if (is_unconfirmed || matches!(timed.response, Ok(Extension::Lost)))
-                && self.may_have_expired_by(timed.received)
-            {
+            let is_lost = matches!(timed.response, Ok(Extension::Lost));
+            if (is_unconfirmed || is_lost) && self.may_have_expired_by(timed.received) {
                 too_slow("an extension completed after the grant expired");
             }
             match self.expect_success(at, "extend", timed).response {
@@ -266,7 +272,8 @@ impl Contender {
         if timed.response == Release::NotHeld && self.may_have_expired_by(timed.received) {
             too_slow("a release completed after the grant expired");
         }
-        if is_first && timed.response == Release::Released && timed.received.since(timed.sent) >= MAY_BE_RESENT {
+        let may_have_resent = timed.received.since(timed.sent) >= MAY_BE_RESENT;
+        if is_first && timed.response == Release::Released && may_have_resent {
             too_slow("the first release of a lost grant returned Released, and was slow enough to be resent");
         }
         self.fail(at, description, &timed.response);

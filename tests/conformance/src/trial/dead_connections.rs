@@ -50,7 +50,9 @@ impl Trial {
                 Ok(responded) => responded,
                 Err(_) => request.await,
             };
-            leaks += usize::from(responded && self.clock().now().since(start) < EARLIEST_RETRY);
+            if responded && self.clock().now().since(start) < EARLIEST_RETRY {
+                leaks += 1;
+            }
             ensure!(leaks < LEAKS, "{IGNORED}: it must hold back the traffic of existing connections");
             ensure!(self.reaches_service(&probe).await, "{IGNORED}: it must pass the traffic of new connections");
             link.set(Network::Healthy);
@@ -60,5 +62,8 @@ impl Trial {
 
 /// Returns whether one `inspect` request succeeds within `limit`.
 async fn responds(contender: &Contender, limit: Duration) -> bool {
-    matches!(timeout(limit, contender.backend().inspect(contender.name())).await, Ok(Ok(_)))
+    match timeout(limit, contender.backend().inspect(contender.name())).await {
+        Ok(response) => response.is_ok(),
+        Err(_timed_out) => false,
+    }
 }

@@ -15,7 +15,8 @@ pub(crate) const UNDECLARED_HOOK: &str = "the case uses a hook that it does not 
 impl Trial {
     /// Deletes the holder of the case's lock from the service. The holder's TTL must be at least [`Self::double_ttl`].
     pub(crate) async fn evict_holder(&self) {
-        let (service, name) = (Arc::clone(&self.service), self.name().clone());
+        let service = Arc::clone(&self.service);
+        let name = self.name().clone();
         let eviction = tokio::spawn(async move { (service.evict.as_ref().expect(UNDECLARED_HOOK))(name).await });
         if let Err(error) = eviction.await {
             // The hook may panic if the lease has expired first.

@@ -66,8 +66,8 @@ impl Trial {
     pub(crate) fn new(service: Arc<Service>, time_scale: TimeScale, paused_time: bool, version: u32) -> Self {
         let clock = if paused_time { Clock::tokio() } else { Clock::system() };
         let capabilities = (service.open)(Duration::ZERO).capabilities();
-        let (call_log, name) = (CallLog::new(&clock), random_name());
-        let (contenders, instances, observer, cleanup, deadlines) = Default::default();
+        let call_log = CallLog::new(&clock);
+        let name = random_name();
         Self {
             service,
             paused_time,
@@ -77,11 +77,11 @@ impl Trial {
             name,
             clock,
             call_log,
-            contenders,
-            instances,
-            observer,
-            cleanup,
-            deadlines,
+            contenders: Arc::default(),
+            instances: Arc::default(),
+            observer: Arc::default(),
+            cleanup: Arc::default(),
+            deadlines: Arc::default(),
         }
     }
 
@@ -199,7 +199,8 @@ impl Trial {
     /// Waits for `event`, and fails the case if it does not occur within the wait limit.
     #[track_caller]
     pub(crate) fn wait_for<T>(&self, event: impl Future<Output = T>, what: &str) -> impl Future<Output = T> {
-        let (at, limit) = (Location::caller(), self.wait_limit());
+        let at = Location::caller();
+        let limit = self.wait_limit();
         async move {
             let message = || format!("timed out after {limit:?} waiting for {what}");
             timeout(limit, event).await.unwrap_or_else(|_| fail(at, Evidence::Silence, message()))
@@ -214,7 +215,8 @@ impl Trial {
         what: &str,
         call: impl Future<Output = T>,
     ) -> impl Future<Output = T> {
-        let (at, limit) = (Location::caller(), within + self.wait_limit() / 2);
+        let at = Location::caller();
+        let limit = within + self.wait_limit() / 2;
         async move {
             let message = || format!("{what} should return within {within:?}, but was still pending after {limit:?}");
             timeout(limit, call).await.unwrap_or_else(|_| fail(at, Evidence::Silence, message()))
@@ -230,8 +232,10 @@ impl Trial {
     where
         F: Future<Output = Result<T>>,
     {
-        let (backoff, deadline) = (self.ttl() / 10, self.clock.now() + self.wait_limit());
-        let (at, clock) = (Location::caller(), self.clock.clone());
+        let backoff = self.ttl() / 10;
+        let deadline = self.clock.now() + self.wait_limit();
+        let at = Location::caller();
+        let clock = self.clock.clone();
         async move {
             loop {
                 match call().await {
@@ -268,16 +272,8 @@ impl Trial {
             match task.await {
                 Ok(value) => values.push(value),
                 Err(error) => {
-                    let mut failure = AttemptFailure::from(error.into_panic());
-                    // The other tasks may be waiting for the one that failed.
-                    let deadline = Instant::now() + self.steady_ttl();
-                    for task in tasks {
-                        if failure.is_retryable
-                            && let Ok(Err(error)) = timeout_at(deadline, task).await
-                        {
-                            failure = AttemptFailure::from(error.into_panic());
-                        }
-                    }
+                    let first = AttemptFailure::from(error.into_panic());
+                    let failure = self.prefer_non_retryable(first, tasks).await;
                     std::panic::resume_unwind(Box::new(failure));
                 }
             }
@@ -285,12 +281,33 @@ impl Trial {
         values
     }
 
+    /// Replaces a retryable `failure` with the failures of the `remaining` tasks, until one is not retryable.
+    async fn prefer_non_retryable<T>(
+        &self,
+        mut failure: AttemptFailure,
+        remaining: impl Iterator<Item = JoinHandle<T>>,
+    ) -> AttemptFailure {
+        // The remaining tasks may be waiting for the one that failed.
+        let deadline = Instant::now() + self.steady_ttl();
+        for task in remaining {
+            if !failure.is_retryable {
+                break;
+            }
+            let Ok(joined) = timeout_at(deadline, task).await else { continue };
+            if let Err(error) = joined {
+                failure = AttemptFailure::from(error.into_panic());
+            }
+        }
+        failure
+    }
+
     /// Returns whether the service reports `claim` as a holder or a waiter. A failed request reports none.
     pub(crate) async fn stores(&self, claim: &Claim) -> bool {
         let backend = self.observer_backend();
         let both = async { [backend.holders(&claim.name).await, backend.queued_claims(&claim.name).await] };
         let results = self.wait_for(both, "the holders and the queue").await;
-        results.into_iter().flatten().flatten().any(|stored| stored.owner == claim.owner.to_string())
+        let mut claims = results.into_iter().flat_map(Result::unwrap_or_default);
+        claims.any(|stored| stored.owner == claim.owner.to_string())
     }
 
     fn observer_backend(&self) -> Instance {

@@ -38,23 +38,23 @@ impl Contender {
         let at = Location::caller();
         async move {
             self.mark_in_doubt();
-            let (limit, start) = (self.trial().ttl(), self.trial().clock().now());
+            let limit = self.trial().ttl();
+            let start = self.trial().clock().now();
             let result = timeout(limit, call(self.backend(), self.claim())).await;
             let elapsed = self.trial().clock().now().since(start);
-            let actual = match &result {
-                Err(_) => "(no response)".to_owned(),
-                Ok(Err(error)) => format!("{:?}: {error}", error.kind()),
-                Ok(Ok(response)) => format!("{response:?}"),
+            let Ok(response) = result else {
+                self.log_call(start, what, &format_args!("(no response)"), elapsed);
+                return;
+            };
+            let actual = match &response {
+                Ok(value) => format!("{value:?}"),
+                Err(error) => format!("{:?}: {error}", error.kind()),
             };
             self.log_call(start, what, &format_args!("{actual}"), elapsed);
-            match &result {
-                Err(_) => {}
-                Ok(Err(error)) if error.kind() == ErrorKind::Unavailable => {}
-                Ok(_) => {
-                    let message =
-                        format!("{self} expected Unavailable from {what} during a network fault, got {actual}");
-                    fail(at, Evidence::Answer, message)
-                }
+            let is_unavailable = response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
+            if !is_unavailable {
+                let message = format!("{self} expected Unavailable from {what} during a network fault, got {actual}");
+                fail(at, Evidence::Answer, message);
             }
         }
     }

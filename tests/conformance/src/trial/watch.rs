@@ -92,7 +92,8 @@ impl Contender {
     }
 
     async fn watch(&mut self, at: CallSite, what: Watching) {
-        let (backend, claim) = (self.backend(), self.claim());
+        let backend = self.backend();
+        let claim = self.claim();
         self.wait_for_notification(at, what, pin!(backend.watch(&claim, what))).await;
     }
 
@@ -100,7 +101,8 @@ impl Contender {
     async fn wait_for_notification(&mut self, at: CallSite, what: Watching, mut watch: Pin<&mut impl Future>) {
         let call = call_name(what);
         let limit = self.trial().wait_limit();
-        let (clock, start) = (self.trial().clock().clone(), self.trial().clock().now());
+        let clock = self.trial().clock().clone();
+        let start = self.trial().clock().now();
         if timeout(limit, &mut watch).await.is_ok() {
             self.log_call(start, call, &(), clock.now().since(start));
             return;
@@ -112,12 +114,16 @@ impl Contender {
             return;
         }
         let message = format!("{self}: {call} did not return within {:.0?}", clock.now().since(start));
-        if has_occurred && what == Watching::Grant {
+        if !has_occurred {
+            fail(at, Evidence::Silence, message);
+        }
+        if what == Watching::Grant {
             fail(at, Evidence::Answer, format!("{message}, although extend returned Lost {limit:.0?} ago"));
         }
-        if has_occurred && let granted @ Attempt::Granted(_) = self.request_acquire(at).await.response {
+        let retry = self.request_acquire(at).await.response;
+        if matches!(retry, Attempt::Granted(_)) {
             let free = format!("the lock was free {limit:.0?} ago");
-            fail(at, Evidence::Answer, format!("{message}, although {free} and a retry returned {granted:?}"));
+            fail(at, Evidence::Answer, format!("{message}, although {free} and a retry returned {retry:?}"));
         }
         fail(at, Evidence::Silence, message)
     }

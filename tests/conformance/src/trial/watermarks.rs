@@ -10,7 +10,7 @@ use crate::trial::instance::Instance;
 pub(crate) const PERIOD: Duration = Duration::from_secs(3600);
 
 impl Trial {
-    /// Has the watermark `name` deleted when the case ends, since it would never expire.
+    /// Registers the watermark `name` for deletion when the case ends, since it would never expire.
     pub(crate) fn uses_watermark(&self, name: &LockName) {
         self.cleanup.add_watermark(name);
     }
@@ -29,6 +29,7 @@ impl Trial {
 
     /// Returns the Unix time at which a period starts that is still ahead of every clock in the case.
     pub(crate) fn future_period(&self) -> Duration {
-        Duration::from_secs((self.clock.unix_time().as_secs() / PERIOD.as_secs() + 2) * PERIOD.as_secs())
+        let current_period = self.clock.unix_time().as_secs() / PERIOD.as_secs();
+        Duration::from_secs((current_period + 2) * PERIOD.as_secs())
     }
 }

@@ -57,7 +57,9 @@ impl StressWorkload {
         });
         let mut failures = Vec::new();
         for task in tasks.collect::<Vec<_>>() {
-            failures.extend(task.await.err());
+            if let Err(failure) = task.await {
+                failures.push(failure);
+            }
         }
         failures
     }
@@ -72,7 +74,8 @@ struct StressTask {
 
 impl StressTask {
     async fn run(mut self, number: usize, should_end: watch::Receiver<bool>) {
-        let (expires, leaks) = (number.is_multiple_of(16), number % 16 == 8);
+        let expires = number.is_multiple_of(16);
+        let leaks = number % 16 == 8;
         let special_round = self.rng.usize(0..EARLY_ROUNDS);
         for round in 0..self.workload.rounds.unwrap_or(usize::MAX) {
             if *should_end.borrow() {
@@ -80,7 +83,8 @@ impl StressTask {
             }
             let name = self.rng.choice(&self.workload.names).cloned().expect("a workload has at least one lock");
             let lock = self.client.lock(name.as_str()).ttl(self.workload.ttl).wait(self.workload.wait);
-            let (lock, acquisition) = if self.workload.has_readers && self.rng.u8(0..3) > 0 {
+            let is_reader = self.workload.has_readers && self.rng.u8(0..3) > 0;
+            let (lock, acquisition) = if is_reader {
                 (lock.shared(), self.recorder.asks_shared(&name))
             } else {
                 (lock, self.recorder.asks(&name))
@@ -124,15 +128,17 @@ impl StressTask {
     async fn acquire_or_cancel(&mut self, acquisition: &Acquisition, lock: &Lock) -> Option<LockGuard> {
         let limit = self.random_duration();
         let acquired = timeout(limit, self.acquire(acquisition, lock)).await;
-        acquired.unwrap_or_else(|_| {
+        let Ok(guard) = acquired else {
             acquisition.record(What::GaveUp);
-            None
-        })
+            return None;
+        };
+        guard
     }
 
     async fn hold_and_release(&mut self, acquisition: &Acquisition, guard: LockGuard) {
         sleep(self.random_duration()).await;
-        if self.rng.u8(0..4) == 0 {
+        let extends = self.rng.u8(0..4) == 0;
+        if extends {
             match guard.extend(guard.ttl()).await {
                 Ok(()) => acquisition.record(What::Extended { until: guard.lease().deadline() }),
                 // On a busy machine, the lock may be lost by now. The history records that.
@@ -142,12 +148,16 @@ impl StressTask {
         // The client may have extended the lease in the meantime.
         acquisition.record(What::Extended { until: guard.lease().deadline() });
         acquisition.record(What::Releases);
-        if self.rng.bool() {
+        // Otherwise, dropping the guard releases the lock.
+        let releases_explicitly = self.rng.bool();
+        if releases_explicitly {
             match guard.release().await {
                 Ok(Release::Released) => acquisition.record(What::Released),
                 Err(error) if error.kind() == ErrorKind::Unavailable => {}
                 // After a loss, there is nothing to release.
-                result => _ = result.succeeds(),
+                result => {
+                    result.succeeds();
+                }
             }
         }
     }

@@ -43,7 +43,12 @@ impl Contender {
     }
 
     /// Makes one call and logs it. Fails the case if there is no response within the wait limit.
-    pub(super) async fn send<T, F>(&self, at: CallSite, operation: &str, call: impl Fn(Instance, Claim) -> F) -> Timed<Result<T>>
+    pub(super) async fn send<T, F>(
+        &self,
+        at: CallSite,
+        operation: &str,
+        call: impl Fn(Instance, Claim) -> F,
+    ) -> Timed<Result<T>>
     where
         T: fmt::Debug,
         F: Future<Output = Result<T>>,
@@ -63,6 +68,7 @@ impl Contender {
                 Ok(response) => self.log_call(sent, operation, response, elapsed),
                 Err(error) => {
                     self.log_call(sent, operation, &format_args!("{:?}: {error}", error.kind()), elapsed);
+                    // An earlier cancellation may have broken the connection, so each one allows one retry.
                     if error.kind() == ErrorKind::Unavailable && self.backend.take_cancellation() {
                         claim.unsure = true;
                         continue;
@@ -75,7 +81,9 @@ impl Contender {
 
     /// Logs a call, and remembers whether it was slow enough to be resent.
     pub(crate) fn log_call(&self, sent: BootTime, operation: &str, response: &dyn fmt::Debug, elapsed: Duration) {
-        self.may_have_resent.fetch_or(elapsed >= EARLIEST_RETRY, Ordering::Relaxed);
+        if elapsed >= EARLIEST_RETRY {
+            self.may_have_resent.store(true, Ordering::Relaxed);
+        }
         self.trial.call_log().record(sent, &self.label, operation, response, elapsed);
     }
 }
