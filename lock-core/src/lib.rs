@@ -74,15 +74,9 @@
 //
 // Beside them is what all of these speak of.
 mod backend;
-mod backoff;
-mod causes;
 mod client;
 mod clock;
 mod error;
-#[cfg(test)]
-#[cfg(unix)]
-mod in_a_fork;
-mod inbox;
 #[doc(hidden)]
 pub mod internal;
 mod keeper;
@@ -94,14 +88,13 @@ pub mod migration;
 mod name;
 mod owner;
 mod primitives;
-mod process;
-mod statics;
 mod takeover;
 mod telemetry;
 #[cfg(feature = "test-util")]
 mod test_locks;
 mod token;
 mod url;
+mod util;
 
 pub use async_trait::async_trait;
 #[expect(deprecated)]

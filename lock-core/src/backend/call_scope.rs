@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use crate::internal::lock;
+use crate::util::lock;
 use crate::{BootTime, Clock};
 
 tokio::task_local! {

@@ -7,7 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::sync::Notify;
 
-use crate::internal::{lock, names_after, pop_front_if};
+use super::watermark::names_after;
+use crate::util::{lock, pop_front_if};
 use crate::{
     About, Attempt, Backend, BootTime, Capabilities, Claim, Clock, Contention, Error, ErrorKind, ExpiryClock,
     Extension, Fencing, FencingToken, Grant, Holder, LockName, Mode, Notice, Order, OwnerId, Page, Place, Release,

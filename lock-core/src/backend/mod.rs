@@ -13,9 +13,12 @@ mod forward;
 mod holder;
 mod memory;
 mod namespace;
+mod permits;
 mod resolved;
+mod scrub;
 mod timeouts;
 mod token_offset;
+mod watermark;
 
 use std::fmt;
 use std::time::Duration;
@@ -35,9 +38,12 @@ pub use self::finding::{Finding, Level, Weakness};
 pub use self::holder::Holder;
 pub use self::memory::MemoryBackend;
 pub(crate) use self::namespace::{Namespaced, is_in_namespace};
+pub use self::permits::wait_for_permit;
 pub use self::resolved::ResolvedOptions;
+pub use self::scrub::scrub;
 pub use self::timeouts::Timeouts;
 pub(crate) use self::token_offset::OffsetTokens;
+pub use self::watermark::{names_after, parse_watermark};
 
 /// The interface between the client and a lock service. It is the only trait that a backend crate must implement.
 ///

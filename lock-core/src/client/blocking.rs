@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use crate::internal::block_on;
+use super::block_on;
 use crate::{
     Error, ErrorKind, FencingToken, Finding, Holder, Lease, Lock, LockClient, LockGuard, LockName, Release, Result,
 };
@@ -20,7 +20,7 @@ macro_rules! blocking_forms {
         ///
         /// As for the async method, and [`Unsupported`](crate::ErrorKind::Unsupported) in async code.
         pub fn $name(&self, $($argument: $type),*) -> $crate::Result<$output> {
-            $crate::internal::block_on(self.$method($($argument),*))?
+            $crate::client::block_on(self.$method($($argument),*))?
         }
     )+};
 }

@@ -1,7 +1,7 @@
 //! The checks with which a client connects, and their retries.
 use std::time::Duration;
 
-use crate::backoff::{Backoff, jitter};
+use crate::util::{Backoff, jitter};
 use crate::{Error, ErrorKind, Finding, LockClient, Result};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));

@@ -1,6 +1,7 @@
 //! What an application uses: the client of a service, a lock, and the guard of a held lock.
 
 mod acquire;
+mod block_on;
 mod blocking;
 mod builder;
 mod connect;
@@ -26,6 +27,7 @@ use crate::takeover::successor::Listener;
 use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, ResolvedOptions, Result};
 
 pub(crate) use self::acquire::Attempts;
+pub use self::block_on::block_on;
 pub(crate) use self::blocking::blocking_forms;
 pub use self::builder::LockClientBuilder;
 pub use self::guard::LockGuard;

@@ -15,8 +15,7 @@ use tokio::time::sleep;
 
 use super::context::ClientContext;
 use crate::Clock;
-use crate::internal::lock;
-use crate::statics::PerProcess;
+use crate::util::{PerProcess, lock};
 
 /// The longest delay of an exit, which is reached when a service is unavailable.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -100,7 +99,8 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::{LockClient, MemoryBackend, Op, TestLocks, in_a_fork};
+    use crate::util::in_a_fork;
+    use crate::{LockClient, MemoryBackend, Op, TestLocks};
 
     #[tokio::test(start_paused = true)]
     async fn the_exit_waits_for_an_acquisition_that_was_cancelled_before_its_first_request() {

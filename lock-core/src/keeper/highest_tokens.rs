@@ -3,7 +3,7 @@ use std::sync::Mutex;
 
 use lru::LruCache;
 
-use crate::internal::lock;
+use crate::util::lock;
 use crate::{Attempt, Contention, FencingToken, Grant, LockName};
 
 /// For how many names a client remembers the highest token: enough for any program's working set, a megabyte at most.

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use tokio::sync::oneshot;
 
-use crate::internal::lock;
+use crate::util::lock;
 
 /// The results that the client's thread has not sent yet.
 #[derive(Default)]

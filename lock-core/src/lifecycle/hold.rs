@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::grant_watch::GrantWatch;
 use super::interface::{Action, Conditions, Event, ExtendRequest, Step};
+use super::outage::{MIN_EXTENSION_INTERVAL, extension_backoff, stop_margin};
 use crate::clock::NEVER;
-use crate::internal::{MIN_EXTENSION_INTERVAL, extension_backoff, stop_margin};
 use crate::lease::{CommandKind, HoldOptions, LeaseStatus, Validity};
 use crate::{BootTime, Error, Extension, LossReason, Result};
 

@@ -25,6 +25,7 @@ mod acquire;
 mod grant_watch;
 mod hold;
 mod interface;
+pub(crate) mod outage;
 mod polling;
 mod rejections;
 mod release;

@@ -5,8 +5,8 @@ use futures_util::future::{join, try_join};
 use tokio::time::Instant;
 
 use super::record::{Id, Record};
-use crate::internal::lock;
 use crate::keeper::HighestTokens;
+use crate::util::lock;
 use crate::{Backend, Error, ErrorKind, LockName, Result};
 
 #[derive(Debug)]

@@ -3,10 +3,11 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use super::Observer;
+use crate::client::block_on;
 use crate::client::run_under;
-use crate::internal::{block_on, lock};
 use crate::keeper::Observable;
 use crate::telemetry::Role;
+use crate::util::lock;
 use crate::{ErrorKind, Lease, Lock, LockClient, Result};
 
 /// A candidate in a leader election, from [`LockClient::election`]. Clones are the same candidate.

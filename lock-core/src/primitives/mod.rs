@@ -7,25 +7,14 @@
 //! [reserved](crate::Lock::reserve), and count as held only when the caller receives them.
 
 mod election;
-mod job_record;
-mod lease_set;
-mod lock_set;
-mod multi_lock;
+mod macros;
 mod observer;
-mod once_per;
-mod options;
-mod period;
-mod periodic_job;
-mod periodic_run;
-mod schedule;
+mod periodic;
 mod semaphore;
-mod set_acquisition;
+mod sets;
 
 pub use self::election::Election;
-pub use self::lease_set::LeaseSet;
-pub use self::lock_set::LockSet;
-pub use self::multi_lock::MultiLock;
 pub use self::observer::{Leader, Observer};
-pub use self::periodic_job::PeriodicJob;
-pub use self::periodic_run::PeriodicRun;
+pub use self::periodic::{PeriodicJob, PeriodicRun};
 pub use self::semaphore::{Permit, Semaphore};
+pub use self::sets::{LeaseSet, LockSet, MultiLock};

@@ -7,8 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use metrics::{Gauge, Recorder};
 
-use crate::internal::lock;
-use crate::statics::PerProcess;
+use crate::util::{PerProcess, lock};
 use crate::{BootTime, Clock, LockName};
 
 /// Identifies a series by the address of its recorder and by its `lock` label.
@@ -92,7 +91,8 @@ impl Drop for Entry {
 #[cfg(test)]
 #[cfg(unix)]
 mod tests {
-    use crate::{LockClient, MemoryBackend, in_a_fork};
+    use crate::util::in_a_fork;
+    use crate::{LockClient, MemoryBackend};
 
     #[test]
     fn a_fork_can_lock_although_the_list_of_holds_was_in_use() {

@@ -3,7 +3,8 @@ use std::path::{Path, PathBuf};
 
 use tokio::task::spawn_blocking;
 
-use crate::internal::{MASK, is_invisible, read_text, show_path};
+use super::files::read_text;
+use crate::util::{MASK, is_invisible, show_path};
 use crate::{CredentialsProvider, Error, ErrorKind, Host, Result, Secret, Settings};
 
 /// A server's host and port. `Display` puts an IPv6 address in brackets.

@@ -6,6 +6,7 @@ mod credentials;
 mod display;
 mod drivers;
 mod equivalents;
+mod files;
 mod parse;
 mod secret;
 mod settings;
@@ -16,6 +17,7 @@ use crate::{Error, ErrorKind, Result};
 
 pub use self::access::{Address, Password, Tls, read_files};
 pub use self::credentials::{Credentials, CredentialsProvider};
+pub use self::files::{read_large_text, read_pem, read_text};
 pub use self::secret::Secret;
 pub use self::settings::Settings;
 

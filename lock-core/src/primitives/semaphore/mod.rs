@@ -9,9 +9,9 @@ use std::time::Duration;
 
 pub use self::permit::Permit;
 use self::slot_locks::Slots;
-use super::options::{acquire_forms, lock_options};
+use super::macros::{acquire_forms, lock_options};
+use crate::client::block_on;
 use crate::client::{Attempts, run_under, with_takeover};
-use crate::internal::block_on;
 use crate::telemetry::Role;
 use crate::{Error, ErrorKind, Lease, Lock, LockClient, LockGuard, Result};
 

@@ -4,12 +4,13 @@
 //! else of lock-core's private code. `scripts/test-mutants` has a flaw for each property.
 #![cfg(test)]
 
-#[path = "../../../../lock-core/src/backoff.rs"]
+#[path = "../../../../lock-core/src/util/backoff.rs"]
 #[expect(dead_code, unreachable_pub, reason = "the backends use more of it")]
 mod backoff;
 #[path = "../../../../lock-core/src/lifecycle/mod.rs"]
 #[expect(unused_imports, reason = "the semaphore uses more of it")]
 #[expect(dead_code, reason = "the model needs no errors or logs")]
+#[expect(unreachable_pub, reason = "lock-core exports the rules for outages")]
 mod lifecycle;
 #[path = "../../../../lock-core/src/lease/lifecycle_input.rs"]
 #[expect(dead_code, reason = "the model keeps its options")]
@@ -24,6 +25,10 @@ mod service;
 
 mod clock {
     pub(crate) const NEVER: crate::BootTime = crate::BootTime::from_boot(std::time::Duration::MAX);
+}
+
+mod util {
+    pub(crate) use crate::backoff::{Backoff, HINT_BACKOFF, jitter};
 }
 
 mod lease {

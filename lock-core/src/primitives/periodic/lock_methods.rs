@@ -3,10 +3,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use super::PeriodicRun;
-use super::job_record::JobRecord;
 use super::period::{NO_PERIOD, start_time};
+use super::record::JobRecord;
+use crate::client::block_on;
 use crate::client::blocking_forms;
-use crate::internal::block_on;
 use crate::{Lease, Lock, Result};
 
 impl Lock {

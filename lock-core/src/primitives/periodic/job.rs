@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::PeriodicRun;
 use super::schedule::Schedule;
-use crate::internal::block_on;
+use crate::client::block_on;
 use crate::keeper::Observable;
 use crate::telemetry::JobFailure;
 use crate::{Lease, Lock, LockGuard, Result};

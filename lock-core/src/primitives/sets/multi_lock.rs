@@ -1,10 +1,10 @@
 use std::time::Duration;
 
-use super::options::{acquire_forms, lock_options};
-use super::set_acquisition::{self, Refused};
+use super::acquisition::{self, Refused};
 use super::{LeaseSet, LockSet};
+use crate::client::block_on;
 use crate::client::{Attempts, run_under};
-use crate::internal::block_on;
+use crate::primitives::macros::{acquire_forms, lock_options};
 use crate::telemetry::SetMetrics;
 use crate::{Error, ErrorKind, Lock, LockClient, LockGuard, Mode, Result};
 
@@ -142,7 +142,7 @@ impl MultiLock {
         let waits = Vec::from_iter(self.locks.iter().map(|lock| lock.metrics.begin_wait()));
         let outcome = async {
             self.check()?;
-            let guards = self.client.in_background(set_acquisition::acquire(self.locks.clone(), attempts)).await?;
+            let guards = self.client.in_background(acquisition::acquire(self.locks.clone(), attempts)).await?;
             if let Ok(guards) = &guards {
                 // All are checked first, since `min_hold` applies to a guard once it is received.
                 guards.iter().try_for_each(LockGuard::check_not_lost)?;

@@ -7,12 +7,12 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::job_record::JobRecord;
 use super::period::{NO_PERIOD, Period};
-use crate::backoff::Backoff;
+use super::record::JobRecord;
 use crate::client::run_under;
 use crate::takeover::mark;
 use crate::telemetry::{Skip, log_event};
+use crate::util::Backoff;
 use crate::{Clock, Error, ErrorKind, Lease, Lock, LockGuard, Mode, Result};
 
 /// The interval between two requests for the watermark.

@@ -4,7 +4,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::LeaseSet;
-use crate::internal::block_on;
+use crate::client::block_on;
 use crate::{LockGuard, Release, Result};
 
 /// Several held locks, from a [`MultiLock`](crate::MultiLock). [`finish`](Self::finish) releases them and reports a

@@ -3,7 +3,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use super::redact::show_path;
+use crate::util::show_path;
 use crate::{Error, ErrorKind, Result};
 
 /// The size limit of a Kubernetes ConfigMap or Secret. Parsed TOML can be several hundred times larger than its text.

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
-use crate::internal::lock;
+use super::mutex::lock;
 
 /// How many jobs run at a time. The server then works on their requests while the next ones run.
 const TURN_SIZE: usize = 32;
