@@ -18,6 +18,6 @@ fn the_core_and_config_items_are_re_exported_unless_deprecated_or_hidden() {
     let config = exports(include_str!("../../lock-config/src/lib.rs"));
     let facade = exports(include_str!("../src/lib.rs"));
     let missing = Vec::from_iter(core.union(&config).filter(|name| !facade.contains(*name)));
-    assert_eq!(missing, [&"Ceiling", &"PeriodicRun", &"ResolvedOptions", &"TakeoverStatus"]);
+    assert_eq!(missing, [&"Ceiling", &"ResolvedOptions"]);
     assert!(!facade.contains("unstable"));
 }

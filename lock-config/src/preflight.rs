@@ -2,6 +2,7 @@
 use std::time::Duration;
 
 use lock_core::internal::{URL_LIMIT, truncate};
+use lock_core::unstable::check_with_retries;
 use lock_core::{Error, Finding, Level, LockClient, Result};
 
 use crate::LockConfig;
@@ -22,7 +23,7 @@ pub async fn check(
     on_failure: impl FnMut(&Error, Duration),
 ) -> Result<Vec<Finding>> {
     let url = truncate(&config.fields()?.address(), URL_LIMIT);
-    let mut findings = locks.check_with_retries(wait, on_failure).await.map_err(|error| error.in_context(&url))?;
+    let mut findings = check_with_retries(locks, wait, on_failure).await.map_err(|error| error.in_context(&url))?;
     let unmet = check_requirements(config, &findings);
     if let Some(error) = unmet.iter().cloned().find_map(Finding::into_error) {
         return Err(error.in_context(&url));

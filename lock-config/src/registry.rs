@@ -2,7 +2,8 @@
 use std::time::Duration;
 
 use lock_core::internal::{block_on, excerpt};
-use lock_core::migration::Migration;
+use lock_core::unstable::migration::Migration;
+use lock_core::unstable::show_role;
 use lock_core::{Backend, Capabilities, Error, ErrorKind, LockClient, LockClientBuilder, LockUrl, Result};
 
 use crate::builtin::{self, Description};
@@ -107,7 +108,7 @@ impl Schemes {
         let mut described = Vec::new();
         for url in config.urls_mut() {
             let properties = self.properties_of(url);
-            url.show_role(properties.is_sql);
+            show_role(url, properties.is_sql);
             described.push(properties);
         }
         described

@@ -3,6 +3,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::unstable::without_client_options;
 use lock_core::{Backend, Capabilities, LockClient, LockClientBuilder, LockUrl, Result};
 
 use crate::properties::SchemeProperties;
@@ -128,7 +129,7 @@ impl Scheme {
         if !self.has_timeout_options {
             return (self.build)(url);
         }
-        let mut client = (self.build)(&url.clone().without_option("op_timeout").without_option("connect_timeout"))?;
+        let mut client = (self.build)(&without_client_options(url))?;
         let is_sql = self.properties.unwrap_or_default().is_sql;
         if let Some(timeout) = timeout_option(url, "op_timeout", is_sql)? {
             client = client.op_timeout(timeout);

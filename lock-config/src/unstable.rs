@@ -4,7 +4,7 @@
 //! re-export it. Applications and backends should not use it.
 use std::time::Duration;
 
-use lock_core::migration::{self, Migration};
+use lock_core::unstable::migration::{self, Migration};
 use lock_core::{Capabilities, Error, ErrorKind, Finding, LockClient, LockName, LockUrl, Result};
 
 pub use crate::fields::field_names;

@@ -1,4 +1,5 @@
 //! Parses a URL with knowledge of the built-in backends.
+use lock_core::unstable::show_role;
 use lock_core::{Error, LockUrl, Result};
 
 use crate::builtin::{Description, PathKind};
@@ -12,7 +13,7 @@ pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
             _ => return Err(with_equivalent(invalid_database(text).unwrap_or(error), text)),
         },
     };
-    url.show_role(Description::find(url.scheme()).is_some_and(|scheme| scheme.properties.is_sql));
+    show_role(&mut url, Description::find(url.scheme()).is_some_and(|scheme| scheme.properties.is_sql));
     Ok(url)
 }
 

@@ -59,20 +59,22 @@
 //! - `serde`: (de)serialization of [`BootTime`], [`FencingToken`] and [`LockName`], and serialization of
 //!   [`Capabilities`] and [`Holder`].
 
-// The way into the code:
+// The modules, from the top layer down. Each imports only from those below it, which tests/book checks.
 //
-// - `client` has what an application holds, a file for each type: the client, a lock, the guard of a held lock.
-// - `lifecycle` decides when a claim is acquired, extended and released. It is a state machine without I/O.
-// - `keeper` drives it, with one task for each claim.
-// - `lease` has what a holder and its keeper both use.
+// - `unstable` has what lockctl needs, and `internal` re-exports helpers for the other crates of the workspace.
+// - `test_locks` has the in-memory locks for an application's tests.
 // - `primitives` builds semaphores, sets of locks, leader election and periodic jobs on the client.
-// - `backend` has what a service's crate implements, and the contract for it.
 // - `migration` has the backend that holds each lock on two services, and the switch between them.
+// - `client` has what an application uses: the client, a lock, and the guard of a held lock.
+// - `keeper` has the task of each claim, which drives the lifecycle, and the thread that runs these tasks.
 // - `takeover` has the protocol of the takeover delay, which a client runs around each grant and release.
+// - `lifecycle` decides when a claim is acquired, extended and released. It is a state machine without I/O.
+// - `lease` has the state that a holder and its keeper share.
 // - `telemetry` has the log events and the metrics.
-// - `url` reads where a service is and how to use it.
-//
-// Beside them is what all of these speak of.
+// - `backend` has the trait that a service's crate implements, and its contract.
+// - `url` parses the address of a service and its options.
+// - `clock`, `loss_reason`, `name`, `owner`, `token` and `error` define the basic public types.
+// - `util` has general helpers.
 mod backend;
 mod client;
 mod clock;
@@ -83,8 +85,7 @@ mod keeper;
 mod lease;
 mod lifecycle;
 mod loss_reason;
-#[doc(hidden)]
-pub mod migration;
+mod migration;
 mod name;
 mod owner;
 mod primitives;
@@ -93,6 +94,7 @@ mod telemetry;
 #[cfg(feature = "test-util")]
 mod test_locks;
 mod token;
+pub mod unstable;
 mod url;
 mod util;
 
@@ -106,8 +108,6 @@ pub use backend::{
     Level, MemoryBackend, Mode, Notice, Order, Page, Place, Release, Restart, Scope, Timeouts, TtlChange, TtlPer,
     Watching, Weakness, contract, report_progress,
 };
-#[doc(hidden)]
-pub use client::TakeoverStatus;
 pub use client::{Lock, LockClient, LockClientBuilder, LockGuard};
 pub use clock::{BootTime, Clock};
 pub use error::{Error, ErrorKind, Result};
@@ -115,8 +115,6 @@ pub use lease::{Lease, LeaseState, Lost};
 pub use loss_reason::LossReason;
 pub use name::LockName;
 pub use owner::OwnerId;
-#[doc(hidden)]
-pub use primitives::PeriodicRun;
 pub use primitives::{Election, Leader, LeaseSet, LockSet, MultiLock, Observer, PeriodicJob, Permit, Semaphore};
 #[cfg(feature = "test-util")]
 pub use test_locks::{Op, TestLocks};

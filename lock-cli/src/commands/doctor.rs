@@ -1,6 +1,7 @@
 //! `lockctl doctor`.
 use lock_config::Schemes;
 use lock_core::internal::printable;
+use lock_core::unstable::check_watermarks;
 use lock_core::{Error, ErrorKind, Finding, Level};
 use serde_json::{Value, json};
 
@@ -37,7 +38,7 @@ pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Statu
         findings.push(Finding::good("connection", "the service is reachable; this backend has no other checks"));
     }
     if worst(&findings) != Level::Refused {
-        findings.extend(locks.check_watermarks().await);
+        findings.extend(check_watermarks(&locks).await);
         findings.extend(service.check_history(schemes, &locks).await?);
     }
     findings.extend(service.check_requirements(&findings));

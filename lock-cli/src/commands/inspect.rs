@@ -5,7 +5,8 @@ use std::time::SystemTime;
 use humantime::{format_duration, format_rfc3339_seconds};
 use lock_config::Schemes;
 use lock_core::internal::quoted;
-use lock_core::{Error, ErrorKind, Holder, Leader, Lock, LockClient, Order, TakeoverStatus};
+use lock_core::unstable::{TakeoverStatus, takeover_status};
+use lock_core::{Error, ErrorKind, Holder, Leader, Lock, LockClient, Order};
 use serde_json::json;
 
 use crate::exit::{Failure, Status, say};
@@ -101,7 +102,7 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
         lock.waiters(),
         semaphore::permits(service, locks, &args.name),
         lock.last_period(),
-        locks.takeover_status(&args.name)
+        takeover_status(locks, &args.name)
     );
     let permits = optional("permits", permits).unwrap_or_default();
     if holders.is_empty() && permits.is_empty() {

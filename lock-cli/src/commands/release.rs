@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use lock_config::Schemes;
 use lock_core::internal::quoted;
+use lock_core::unstable::takeover_status;
 use lock_core::{FencingToken, Holder, Lock, LockClient, Mode, Notice, Release};
 use serde_json::json;
 use tokio::time::timeout;
@@ -108,7 +109,7 @@ async fn read_holders(lock: &Lock) -> Option<Vec<Holder>> {
 
 /// Returns whether the former holder has a takeover delay, which the next one waits for.
 async fn has_pending_takeover_delay(locks: &LockClient, name: &str) -> bool {
-    let Ok(response) = timeout(READ_TIMEOUT, locks.takeover_status(name)).await else { return false };
+    let Ok(response) = timeout(READ_TIMEOUT, takeover_status(locks, name)).await else { return false };
     matches!(response, Ok(Some(status)) if !status.was_released)
 }
 

@@ -1,5 +1,6 @@
 //! `lockctl schema`.
 use lock_config::Schemes;
+use lock_core::unstable::without_client_options;
 
 use crate::exit::{Failure, Status};
 use crate::output::print;
@@ -23,7 +24,7 @@ pub(crate) struct SchemaArgs {
 /// Prints the SQL that prepares a database for locks. It does not connect.
 pub(crate) fn schema(args: &SchemaArgs, schemes: &Schemes) -> Result<Status, Failure> {
     let service = Service::find(&args.service, schemes)?;
-    let url = service.validated_url(schemes)?.clone().without_option("op_timeout").without_option("connect_timeout");
+    let url = without_client_options(service.validated_url(schemes)?);
     let Some(schema_sql) = service.properties[0].schema_sql else {
         let message = format!("{} has no schema to create; set --url to the URL of a SQL database", url.scheme());
         return Err(Failure::new(Status::USAGE, message));

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use lock_config::Schemes;
 use lock_core::FencingToken;
-use lock_core::migration::offset_between;
+use lock_core::unstable::migration::offset_between;
 
 use crate::exit::{Failure, Status};
 use crate::output::print;

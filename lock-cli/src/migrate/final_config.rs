@@ -1,7 +1,8 @@
 //! The configuration for the last step of a migration.
 use lock_core::LockUrl;
 use lock_core::internal::MASK;
-use lock_core::migration::{MigrationStatus, Phase};
+use lock_core::unstable::migration::{MigrationStatus, Phase};
+use lock_core::unstable::show_role;
 use serde_json::{Map, Value};
 
 use crate::service::Service;
@@ -58,7 +59,7 @@ impl FinalConfig {
 /// Returns the URL without its secrets, or `None` if it has none.
 fn masked(text: &str, is_sql: bool) -> Option<String> {
     let Ok(mut url) = text.trim().parse::<LockUrl>() else { return Some(MASK.to_owned()) };
-    url.show_role(is_sql);
+    show_role(&mut url, is_sql);
     let shown = url.to_string();
     let is_plain_user = is_sql && url.password().is_none() && url.user().is_some();
     // A SQL role without a password is not a secret, even if it is displayed as a mask.

@@ -6,7 +6,7 @@ mod outsiders;
 
 use lock_config::Schemes;
 use lock_core::internal::MASK;
-use lock_core::migration::{Activity, Migration, Phase};
+use lock_core::unstable::migration::{Activity, Migration, Phase};
 use lock_core::{ErrorKind, Level, LockName};
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! Reports the clients that use only one service of a migration.
 use lock_core::internal::quoted;
-use lock_core::migration::{Activity, Migration, Outsider, Outsiders};
+use lock_core::unstable::migration::{Activity, Migration, Outsider, Outsiders};
 use serde_json::Value;
 
 use crate::exit::{Failure, Status, warn};

@@ -14,6 +14,7 @@ use std::io;
 use std::time::Duration;
 
 use lock_config::Schemes;
+use lock_core::unstable::drop_as_lost;
 use lock_core::{Lock, LockClient, LossReason};
 use rustix::process::Signal;
 use tokio::time::timeout;
@@ -192,7 +193,7 @@ async fn acquire_and_run(
     if guard.last_failure().is_none() {
         failure = with_next_holder(failure, &target.lock(&lost_lock), &guard.owner().to_string()).await;
     }
-    guard.drop_as_lost(loss_reason);
+    drop_as_lost(guard, loss_reason);
     Err(failure)
 }
 

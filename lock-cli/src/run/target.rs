@@ -2,7 +2,8 @@
 use std::time::Duration;
 
 use lock_core::internal::quoted;
-use lock_core::{Error, Holder, Lock, LockClient, LockName, Mode, MultiLock, PeriodicRun, Result, Semaphore};
+use lock_core::unstable::{self, FirstAttempt, PeriodicRun};
+use lock_core::{Error, Holder, Lock, LockClient, LockName, Mode, MultiLock, Result, Semaphore};
 use rustix::system::uname;
 
 use crate::exit::warn;
@@ -22,7 +23,7 @@ pub(crate) enum Target {
 /// Applies the options of the command line to a lock or a semaphore.
 macro_rules! configure {
     ($target:expr, $args:expr) => {{
-        let mut target = $target.finish_first_attempt().retry_hiccups();
+        let mut target = $target.finish_first_attempt().retry_short_lived_errors();
         if let Some(ttl) = $args.ttl {
             target = target.ttl(ttl);
         }
@@ -74,7 +75,7 @@ impl Target {
 
     /// Returns why the last request of the running [`acquire`](Self::acquire) has failed, if it has.
     pub(crate) fn wait_error(&self) -> Option<Error> {
-        self.locks().iter().find_map(Lock::wait_error)
+        self.locks().iter().find_map(unstable::wait_error)
     }
 
     /// Returns `None` if a periodic job is to be skipped.

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use lock_config::{LockConfig, SchemeProperties, Schemes, unstable};
 use lock_core::internal::printable;
-use lock_core::migration::Migration;
+use lock_core::unstable::migration::Migration;
+use lock_core::unstable::{resolved_options, with_stop_margin};
 use lock_core::{Capabilities, Error, Finding, LockClient, LockClientBuilder, LockName, LockUrl, Scope};
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
@@ -70,8 +71,9 @@ impl Service {
         ttl: Option<Duration>,
         on_takeover: fn(&LockName, Duration),
     ) -> Result<LockClient, Failure> {
-        let mut builder =
-            on_current_runtime(schemes.builder(&self.config)?).with_stop_margin().on_takeover(on_takeover);
+        let mut builder = on_current_runtime(schemes.builder(&self.config)?);
+        builder = with_stop_margin(builder);
+        builder = lock_core::unstable::on_takeover(builder, on_takeover);
         // The preflight checks the client's TTL. The acquisition reports an invalid one.
         let Capabilities { ttl_min, ttl_max, .. } = builder.capabilities();
         if let Some(ttl) = ttl
@@ -176,7 +178,7 @@ impl Service {
 
     /// Returns the environment variables for the command under a lock. `None` means that a variable must be removed.
     pub(crate) fn variables(&self, locks: &LockClient) -> [(&'static str, Option<String>); 4] {
-        nested::variables(self.source.clone(), locks.resolved_options())
+        nested::variables(self.source.clone(), resolved_options(locks))
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use lock_config::LockConfig;
 use lock_core::internal::stop_margin;
+use lock_core::unstable::with_stop_margin;
 use lock_core::{Clock, LockGuard};
 use lock_lab::{Data, USUAL_TTL, soon};
 use lock_matrix::Kind;
@@ -54,7 +55,7 @@ impl Holders {
 
             let stops_early = number % 2 == 0;
             let builder = LockConfig::from(url).builder().unwrap();
-            let client = if stops_early { builder.with_stop_margin() } else { builder }.build();
+            let client = if stops_early { with_stop_margin(builder) } else { builder }.build();
             let guard = soon(client.lock(format!("guard {number}")).acquire()).await.unwrap();
             holders.guards.push(WatchedGuard { guard, stops_early });
         }

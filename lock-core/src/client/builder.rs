@@ -7,7 +7,7 @@ use super::{Inner, LockOptions};
 use crate::backend::{Namespaced, OffsetTokens};
 use crate::keeper::{Background, ClientContext};
 use crate::takeover::{self, successor::Listener};
-use crate::{Backend, Capabilities, Clock, Error, ErrorKind, LockClient, LockName, Result, Timeouts};
+use crate::{Backend, Capabilities, Clock, Error, ErrorKind, LockClient, Result, Timeouts};
 
 /// A builder for a [`LockClient`], created by [`LockClient::builder`].
 #[derive(Debug)]
@@ -19,9 +19,9 @@ pub struct LockClientBuilder {
     runtime: Option<Handle>,
     options: LockOptions,
     has_name_labels: bool,
-    has_stop_margin: bool,
+    pub(crate) has_stop_margin: bool,
     takeover_delay: Option<Duration>,
-    takeover_listener: Listener,
+    pub(crate) takeover_listener: Listener,
 }
 
 impl LockClientBuilder {
@@ -179,14 +179,6 @@ impl LockClientBuilder {
         Ok(self)
     }
 
-    /// Calls `listener` with a lock's name and the remaining time, when a takeover delay is logged.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn on_takeover(mut self, listener: fn(&LockName, Duration)) -> Self {
-        self.takeover_listener = listener;
-        self
-    }
-
     /// Sets whether metrics have the lock's name as the label `lock`. By default they do not.
     ///
     /// Each name adds about 25 series and the buckets of five histograms, so enable it only for a small, fixed set of
@@ -195,15 +187,6 @@ impl LockClientBuilder {
     #[must_use]
     pub fn lock_name_labels(mut self, enabled: bool) -> Self {
         self.has_name_labels = enabled;
-        self
-    }
-
-    /// Extends each lease sooner by the margin with which `lockctl run` stops its command, so that the command
-    /// survives the same outages as any other holder.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_stop_margin(mut self) -> Self {
-        self.has_stop_margin = true;
         self
     }
 

@@ -10,8 +10,7 @@ use super::options::check_ttl;
 use crate::keeper::ClientContext;
 use crate::lease::{Command, End, HoldOptions, PendingLease};
 use crate::{
-    Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, LossReason, Lost, Mode, OwnerId, Release, Result,
-    TtlChange,
+    Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, Lost, Mode, OwnerId, Release, Result, TtlChange,
 };
 
 /// A held lock. [`finish`](Self::finish) releases it and reports a loss. Dropping it releases it in the background.
@@ -311,13 +310,6 @@ impl LockGuard {
                 None => Ok(Release::NotHeld),
             }
         }
-    }
-
-    /// Drops the guard, and records a loss unless the lease has already ended. For a holder that stops its work before
-    /// the deadline.
-    #[doc(hidden)]
-    pub fn drop_as_lost(self, reason: LossReason) {
-        self.lease.end(End::Lost(reason));
     }
 
     /// Ends the lease and asks the keeper to give the grant back; `None` when it was lost.

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use super::options::LockOptions;
 use crate::telemetry::{Metrics, Role};
-use crate::{Error, FencingToken, Holder, LockClient, LockName, Mode, Release, Result};
+use crate::{FencingToken, Holder, LockClient, LockName, Mode, Release, Result};
 
 /// A lock's name and settings, from [`LockClient::lock`]. It has no state, and can be acquired any number of times.
 ///
@@ -117,28 +117,6 @@ impl Lock {
     pub fn wait(mut self, wait: Duration) -> Self {
         self.options.wait = Some(wait);
         self
-    }
-
-    /// Lets the first request outlast the [`wait`](Self::wait), so that a short wait is never worse than none.
-    #[doc(hidden)]
-    pub fn finish_first_attempt(mut self) -> Self {
-        self.options.finishes_first_attempt = true;
-        self
-    }
-
-    /// Retries the first request after a [hiccup](crate::Error::is_hiccup), for as long as a client that connects. That
-    /// also applies without a wait, which still ends once the lock is found held.
-    #[doc(hidden)]
-    pub fn retry_hiccups(mut self) -> Self {
-        self.options.retries_hiccups = true;
-        self
-    }
-
-    /// Returns why the last request of this client's waiters for the lock has failed, if it has.
-    #[doc(hidden)]
-    pub fn wait_error(&self) -> Option<Error> {
-        let name = self.valid_name().ok()?;
-        Some(self.client.context().queues.outage(&name)?.in_context(format_args!("lock {name:?}")))
     }
 
     /// Sets a label that is shown when the lock is inspected. It can have at most 256 bytes, and no control characters.

@@ -4,7 +4,6 @@ mod acquire;
 mod block_on;
 mod blocking;
 mod builder;
-mod connect;
 mod guard;
 mod lock;
 mod options;
@@ -24,7 +23,7 @@ use tokio::sync::oneshot;
 use crate::backend::{CallScope, Progress};
 use crate::keeper::{Background, ClientContext};
 use crate::takeover::successor::Listener;
-use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, ResolvedOptions, Result};
+use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, Result};
 
 pub(crate) use self::acquire::Attempts;
 pub use self::block_on::block_on;
@@ -35,7 +34,13 @@ pub use self::lock::Lock;
 pub(crate) use self::options::{LABEL_MAX, LockOptions};
 pub(crate) use self::run::run_under;
 pub(crate) use self::takeover::{take_over, with_takeover};
-pub use self::watermarks::TakeoverStatus;
+
+/// Which preflight checks to run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Checks {
+    Quick,
+    All,
+}
 
 /// A client for one lock service. It is cheap to clone, and clones share the same state.
 ///
@@ -192,25 +197,16 @@ impl LockClient {
     ///
     /// Dropping the future has no effect.
     pub fn preflight(&self) -> impl Future<Output = Result<Vec<Finding>>> + Send + use<> {
-        self.clone().run_preflight(false)
+        self.clone().run_preflight(Checks::All)
     }
 
-    /// Like [`preflight`](Self::preflight), with [`Backend::quick_preflight`].
-    #[doc(hidden)]
-    pub async fn quick_preflight(&self) -> Result<Vec<Finding>> {
-        self.clone().run_preflight(true).await
-    }
-
-    /// See [`Backend::resolved_options`].
-    #[doc(hidden)]
-    pub fn resolved_options(&self) -> Vec<ResolvedOptions> {
-        self.context().service.backend.resolved_options()
-    }
-
-    async fn run_preflight(self, is_quick: bool) -> Result<Vec<Finding>> {
+    pub(crate) async fn run_preflight(self, checks: Checks) -> Result<Vec<Finding>> {
         let ttl = self.inner.defaults.ttl();
         self.call_backend(async move |backend| {
-            let findings = if is_quick { backend.quick_preflight(ttl).await } else { backend.preflight(ttl).await };
+            let findings = match checks {
+                Checks::Quick => backend.quick_preflight(ttl).await,
+                Checks::All => backend.preflight(ttl).await,
+            };
             if findings.is_empty() {
                 // This backend has no checks of its own. Any request shows whether the service is there.
                 let silent = backend.inspect(&LockName::new("preflight")?).await.err();

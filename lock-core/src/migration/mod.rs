@@ -4,7 +4,7 @@
 //! tokens to the other's at the same instant. So a migrating client holds each lock on both services, and reads from a
 //! shared `record` whose token it is to use. `acquire` has that protocol, and `switch` changes the record.
 //!
-//! `lock-config` and lockctl use this module. It is not a public API, and may change in any release.
+//! `lock-config` and lockctl use this module through `unstable::migration`.
 
 mod acquire;
 mod backend;

@@ -11,18 +11,6 @@ macro_rules! lock_options {
             self.map_locks(|lock| lock.wait(wait))
         }
 
-        /// See [`Lock::finish_first_attempt`].
-        #[doc(hidden)]
-        pub fn finish_first_attempt(self) -> Self {
-            self.map_locks(Lock::finish_first_attempt)
-        }
-
-        /// See [`Lock::retry_hiccups`].
-        #[doc(hidden)]
-        pub fn retry_hiccups(self) -> Self {
-            self.map_locks(Lock::retry_hiccups)
-        }
-
         /// Sets the label that is shown with the holder. See [`Lock::label`].
         pub fn label(self, label: impl Into<String>) -> Self {
             let label = label.into();

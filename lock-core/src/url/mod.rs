@@ -138,23 +138,16 @@ impl LockUrl {
     }
 
     /// Removes an option that the client reads instead of the backend.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_option(mut self, name: &'static str) -> Self {
+    pub(crate) fn remove_client_option(&mut self, name: &'static str) {
         self.options.retain(|(given, _)| given != name);
         self.client_options.push(name);
-        self
     }
 
-    /// Sets whether a user without a password is shown, if it is spelled like a database role.
-    #[doc(hidden)]
-    pub fn show_role(&mut self, is_shown: bool) {
+    pub(crate) fn show_role(&mut self, is_shown: bool) {
         self.shows_role = DisplayFlag(is_shown);
     }
 
-    /// Replaces the hosts, for a test that puts relays before them.
-    #[doc(hidden)]
-    pub fn set_hosts(&mut self, addresses: &[SocketAddr]) {
+    pub(crate) fn set_hosts(&mut self, addresses: &[SocketAddr]) {
         let host = |address: &SocketAddr| Host { name: address.ip().to_string(), port: Some(address.port()) };
         self.hosts = addresses.iter().map(host).collect();
     }

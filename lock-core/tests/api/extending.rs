@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::{stop_margin, tolerated_outage, ttl_for_outage};
+use lock_core::unstable::with_stop_margin;
 use lock_core::{ErrorKind, LockClient, LockGuard, Op, Release, TestLocks};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
@@ -113,7 +114,7 @@ async fn every_holder_survives_a_tolerated_outage() {
         let locks = TestLocks::new();
         let builder = LockClient::builder(locks.clone()).clock(locks.clock().clone()).on_runtime(Handle::current());
         let (builder, margin) =
-            if stops_early { (builder.with_stop_margin(), stop_margin(ttl)) } else { (builder, Duration::ZERO) };
+            if stops_early { (with_stop_margin(builder), stop_margin(ttl)) } else { (builder, Duration::ZERO) };
         let guard = builder.build().lock("a").ttl(ttl).acquire().await.unwrap();
         let step = ttl / 1000;
         let mut least = ttl;

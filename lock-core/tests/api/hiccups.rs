@@ -2,6 +2,7 @@
 use std::error::Error as _;
 use std::time::Duration;
 
+use lock_core::unstable::{FirstAttempt, check_with_retries};
 use lock_core::{Error, ErrorKind, Op, TestLocks};
 use tokio::time::{Instant, sleep};
 
@@ -11,7 +12,7 @@ const SECOND: Duration = Duration::from_secs(1);
 async fn a_retried_single_attempt_finds_its_own_grant() {
     let locks = TestLocks::new();
     locks.lose_reply(Op::TryAcquire);
-    let guard = locks.client().lock("a").retry_hiccups().try_acquire().await.unwrap();
+    let guard = locks.client().lock("a").retry_short_lived_errors().try_acquire().await.unwrap();
     assert!(guard.is_some());
     assert_eq!([Op::TryAcquire, Op::Release].map(|op| locks.calls(op)), [2, 0]);
 }
@@ -20,7 +21,7 @@ async fn a_retried_single_attempt_finds_its_own_grant() {
 async fn a_retried_attempt_ends_at_a_holder_or_a_rejection() {
     let locks = TestLocks::new();
     let _holder = locks.hold_elsewhere("a").await;
-    let lock = locks.client().lock("a").finish_first_attempt().retry_hiccups();
+    let lock = locks.client().lock("a").finish_first_attempt().retry_short_lived_errors();
     for wait in [Duration::ZERO, SECOND / 1000] {
         locks.fail_next(Op::TryAcquire, ErrorKind::Unavailable);
         let started = Instant::now();
@@ -39,11 +40,11 @@ async fn retries_at_the_start_end_with_the_timeouts() {
     }
     let client = locks.client();
     let started = Instant::now();
-    let error = client.lock("a").retry_hiccups().try_acquire().await.unwrap_err();
+    let error = client.lock("a").retry_short_lived_errors().try_acquire().await.unwrap_err();
     assert!(error.kind() == ErrorKind::Unavailable && (15..=17).contains(&started.elapsed().as_secs()));
     for (wait, seconds) in [(Duration::ZERO, 13..15), (SECOND * 60, 58..60)] {
         let started = Instant::now();
-        let error = client.check_with_retries(wait, |_, _| ()).await.unwrap_err();
+        let error = check_with_retries(&client, wait, |_, _| ()).await.unwrap_err();
         assert!(error.kind() == ErrorKind::Unavailable && seconds.contains(&started.elapsed().as_secs()));
     }
 }

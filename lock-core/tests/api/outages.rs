@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use lock_core::internal::stop_margin;
+use lock_core::unstable::with_stop_margin;
 use lock_core::{ErrorKind, LockClient, Op, TestLocks};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
@@ -241,7 +242,7 @@ async fn a_holder_survives_half_a_ttl_of_lost_requests() {
         let step = (ttl / 1000).max(Duration::from_millis(1));
         let locks = TestLocks::new();
         let builder = LockClient::builder(locks.clone()).clock(locks.clock().clone()).on_runtime(Handle::current());
-        let builder = if has_stop_margin { builder.with_stop_margin() } else { builder };
+        let builder = if has_stop_margin { with_stop_margin(builder) } else { builder };
         let margin = if has_stop_margin { stop_margin(ttl) } else { Duration::ZERO };
         let guard = builder.build().lock("a").ttl(ttl).await.unwrap();
         for _ in 0..30 {

@@ -1,6 +1,7 @@
 //! The takeover delay, on a paused clock. The simulation checks its safety under random faults.
 use std::time::Duration;
 
+use lock_core::unstable::FirstAttempt;
 use lock_core::{Backend, Clock, ErrorKind, LockClient, LockGuard, LossReason, MemoryBackend, Op, Result, TestLocks};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
@@ -228,6 +229,6 @@ async fn a_job_retries_a_hiccup_after_a_long_delay() {
     let service = TestLocks::new();
     abandon(&service, "a").await;
     service.fail_next(Op::RaiseWatermark, ErrorKind::Unavailable);
-    let job = client_with(&service, SECOND * 30).lock("a").retry_hiccups();
+    let job = client_with(&service, SECOND * 30).lock("a").retry_short_lived_errors();
     assert!(takes(30, job.try_acquire()).await.is_some());
 }

@@ -3,6 +3,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use lock_core::unstable::FirstAttempt;
 use lock_core::{Attempt, Backend, Clock, Contention, ErrorKind, FencingToken, Level, OwnerId};
 use lock_lab::soon;
 use lock_redis::RedisBackend;

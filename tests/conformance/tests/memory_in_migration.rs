@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::task::{Context, Waker};
 
 use lock_conformance::{Service, Suite};
-use lock_core::migration::Migration;
+use lock_core::unstable::migration::Migration;
 use lock_core::{Backend, Clock, LockClient, LockName, MemoryBackend};
 
 use crate::remote::remote_in;

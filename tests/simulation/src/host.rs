@@ -3,7 +3,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::migration::Migration;
+use lock_core::unstable::migration::Migration;
 use lock_core::{Clock, LockClient, LockClientBuilder};
 use tokio::runtime::Handle;
 

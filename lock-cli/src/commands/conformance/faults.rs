@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use lock_config::{LockConfig, Schemes, unstable};
 use lock_conformance::Network;
+use lock_core::unstable::set_hosts;
 use lock_core::{Backend, Host, LockName, Timeouts};
 use lock_net::Detour;
 use tokio::time::timeout;
@@ -57,7 +58,7 @@ impl RelayedService {
         if let Some(servers) = &self.servers {
             let addresses = Vec::from_iter(servers.iter().map(|server| relays.address_for(*server)));
             for url in unstable::urls_mut(&mut config) {
-                url.set_hosts(&addresses);
+                set_hosts(url, &addresses);
             }
         }
         let detour = relays.clone();

@@ -49,7 +49,7 @@ impl PeriodicRun {
         Self::select(lock, |now| Period::containing(now, length))
     }
 
-    fn select(lock: Lock, period_at: impl FnOnce(Duration) -> Result<Period>) -> Result<Self> {
+    fn select(mut lock: Lock, period_at: impl FnOnce(Duration) -> Result<Period>) -> Result<Self> {
         lock.check()?;
         if lock.mode() != Mode::Exclusive {
             let message = "a job that runs once per period needs an exclusive lock, not a shared one";
@@ -63,7 +63,9 @@ impl PeriodicRun {
             return Err(Error::new(ErrorKind::InvalidName, message));
         }
         let period = period_at(lock.client.context().clock.unix_time())?;
-        Ok(Self { record: JobRecord::of(&lock)?, lock: lock.finish_first_attempt(), period })
+        let record = JobRecord::of(&lock)?;
+        lock.options.finishes_first_attempt = true;
+        Ok(Self { lock, record, period })
     }
 
     /// Returns the job's lock.

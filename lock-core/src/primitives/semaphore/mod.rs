@@ -158,7 +158,7 @@ impl Semaphore {
         block_on(self.run(|slot, lease| async move { body(slot, lease) }))?
     }
 
-    fn map_locks(mut self, change: impl Fn(Lock) -> Lock) -> Self {
+    pub(crate) fn map_locks(mut self, change: impl Fn(Lock) -> Lock) -> Self {
         self.slots.template = change(self.slots.template);
         self
     }

@@ -1,5 +1,6 @@
 //! Forgotten clients, rehearsals and wrong configurations.
-use lock_core::migration::{Migration, Phase, check_history};
+use lock_core::unstable::migration::{Migration, Phase, check_history};
+use lock_core::unstable::quick_preflight;
 use lock_core::{Backend, Claim, ErrorKind, Finding, Level, LockClient, Op};
 use tokio::time::sleep;
 
@@ -46,7 +47,7 @@ async fn a_switch_that_only_one_service_records_is_reported_and_discarded() {
         let operator = services.operator();
         let both = services.both();
         let status = Vec::from_iter(operator.status().await.unwrap().warning);
-        for findings in [status, both.preflight().await.unwrap(), both.quick_preflight().await.unwrap()] {
+        for findings in [status, both.preflight().await.unwrap(), quick_preflight(&both).await.unwrap()] {
             let [warning] = &warnings(findings)[..] else { panic!("there is not one warning") };
             assert!(warning.starts_with(&format!("only the {role} service records the phase switched")), "{warning}");
         }
@@ -136,7 +137,7 @@ async fn one_service_under_two_names_is_refused_by_every_check() {
     for number in 1..64 {
         guards.push(services.old_only(0).lock(format!("trial of {number:032x}")).await.unwrap());
     }
-    let refusals = services.both().quick_preflight().await.unwrap().into_iter().filter_map(Finding::into_error);
+    let refusals = quick_preflight(&services.both()).await.unwrap().into_iter().filter_map(Finding::into_error);
     let errors = Vec::from_iter(refusals.chain(services.operator().switch(false, false).await.err()));
     assert_eq!(errors.iter().filter(|error| error.to_string().contains("name the same service")).count(), 2);
     assert_eq!(services.old.list_watermarks(None).await.unwrap().items, []);
@@ -152,7 +153,7 @@ async fn a_timeout_names_the_unresponsive_service() {
         |locks| Box::pin(async move { locks.semaphore("s", 2).wait(SECOND).await.map(drop) }),
         |locks| Box::pin(async move { locks.lock("a").inspect().await.map(drop) }),
         |locks| Box::pin(async move { locks.list("").await.map(drop) }),
-        |locks| Box::pin(async move { locks.quick_preflight().await.map(drop) }),
+        |locks| Box::pin(async move { quick_preflight(&locks).await.map(drop) }),
     ];
     for (side, role) in ["old", "new"].into_iter().enumerate() {
         for call in calls {

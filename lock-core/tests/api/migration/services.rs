@@ -1,7 +1,7 @@
 //! Two services in memory, and the clients of each step.
 use std::time::Duration;
 
-use lock_core::migration::{Migration, MigrationStatus};
+use lock_core::unstable::migration::{Migration, MigrationStatus};
 use lock_core::{Backend, Claim, Clock, FencingToken, LockClient, LockClientBuilder, LockName, TestLocks};
 use tokio::runtime::Handle;
 

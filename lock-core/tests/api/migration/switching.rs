@@ -1,7 +1,7 @@
 //! Guarantees between the clients of successive steps.
 use std::time::Duration;
 
-use lock_core::migration::Phase;
+use lock_core::unstable::migration::Phase;
 use lock_core::{Backend, ErrorKind, LockClient, Op, Release};
 
 use super::services::{SECOND, Services, name, token};

@@ -1,7 +1,8 @@
 //! Waiting, outages and lost locks in jobs that run once per period. Each test starts on a period's boundary.
 use std::time::Duration;
 
-use lock_core::{ErrorKind, Lock, Op, PeriodicRun, Result, TestLocks};
+use lock_core::unstable::PeriodicRun;
+use lock_core::{ErrorKind, Lock, Op, Result, TestLocks};
 use tokio::time::{Instant, sleep};
 
 use super::{SECOND, settle};

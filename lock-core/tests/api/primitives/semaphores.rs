@@ -2,6 +2,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use lock_core::unstable::FirstAttempt;
 use lock_core::{ErrorKind, LossReason, Op, Permit, Semaphore, TestLocks};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};

@@ -6,7 +6,8 @@ use std::time::Duration;
 use fastrand::Rng;
 use futures_util::future::{join_all, try_join_all};
 use lock_conformance::{Event, What};
-use lock_core::{BootTime, Clock, Lock, LockClient, LockGuard, LossReason, Mode, PeriodicRun};
+use lock_core::unstable::PeriodicRun;
+use lock_core::{BootTime, Clock, Lock, LockClient, LockGuard, LossReason, Mode};
 use tokio::time::{sleep, timeout};
 
 use super::protocol::{Message, send_to_parent};

@@ -1,0 +1,69 @@
+//! How `lockctl run` acquires and holds its locks.
+use std::time::Duration;
+
+use crate::lease::End;
+use crate::{Error, Lock, LockClientBuilder, LockGuard, LockName, LossReason, Semaphore};
+
+/// Options for the first request of an acquisition.
+pub trait FirstAttempt {
+    /// Lets the first request outlast the [`wait`](Lock::wait), so that a short wait is never worse than none.
+    #[must_use]
+    fn finish_first_attempt(self) -> Self;
+
+    /// Retries the first request after a short-lived error, for as long as [`check_with_retries`] does. That also
+    /// applies without a wait, which still ends once the lock is found held.
+    ///
+    /// [`check_with_retries`]: super::check_with_retries
+    #[must_use]
+    fn retry_short_lived_errors(self) -> Self;
+}
+
+impl FirstAttempt for Lock {
+    fn finish_first_attempt(mut self) -> Self {
+        self.options.finishes_first_attempt = true;
+        self
+    }
+
+    fn retry_short_lived_errors(mut self) -> Self {
+        self.options.retries_hiccups = true;
+        self
+    }
+}
+
+impl FirstAttempt for Semaphore {
+    fn finish_first_attempt(self) -> Self {
+        self.map_locks(Lock::finish_first_attempt)
+    }
+
+    fn retry_short_lived_errors(self) -> Self {
+        self.map_locks(Lock::retry_short_lived_errors)
+    }
+}
+
+/// Returns why the last request of this client's waiters for `lock` has failed, if it has.
+pub fn wait_error(lock: &Lock) -> Option<Error> {
+    let name = lock.valid_name().ok()?;
+    let error = lock.client.context().queues.outage(&name)?;
+    Some(error.in_context(format_args!("lock {name:?}")))
+}
+
+/// Makes the client call `listener` with a lock's name and the remaining time, whenever it logs a takeover delay.
+#[must_use]
+pub fn on_takeover(mut builder: LockClientBuilder, listener: fn(&LockName, Duration)) -> LockClientBuilder {
+    builder.takeover_listener = listener;
+    builder
+}
+
+/// Makes the client extend each lease sooner by the margin with which `lockctl run` stops its command, so that the
+/// command survives the same outages as any other holder.
+#[must_use]
+pub fn with_stop_margin(mut builder: LockClientBuilder) -> LockClientBuilder {
+    builder.has_stop_margin = true;
+    builder
+}
+
+/// Drops the guard, and records a loss unless the lease has already ended. It is for a holder that stops its work
+/// before the deadline.
+pub fn drop_as_lost(guard: LockGuard, reason: LossReason) {
+    guard.end(End::Lost(reason));
+}

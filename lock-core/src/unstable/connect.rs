@@ -1,0 +1,81 @@
+//! The checks with which a client connects, and their retries.
+use std::time::Duration;
+
+use crate::client::Checks;
+use crate::util::{Backoff, jitter};
+use crate::{Error, ErrorKind, Finding, LockClient, ResolvedOptions, Result};
+
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
+
+/// Like [`LockClient::preflight`], with [`Backend::quick_preflight`](crate::Backend::quick_preflight).
+///
+/// # Errors
+///
+/// See [`LockClient::preflight`].
+pub async fn quick_preflight(client: &LockClient) -> Result<Vec<Finding>> {
+    client.clone().run_preflight(Checks::Quick).await
+}
+
+/// Returns the URL options that each service of the client has resolved from its environment.
+pub fn resolved_options(client: &LockClient) -> Vec<ResolvedOptions> {
+    client.context().service.backend.resolved_options()
+}
+
+/// Runs the [quick checks](quick_preflight) until they pass, and returns their findings.
+///
+/// It retries a short-lived error within the client's timeouts, and any `Unavailable` for `wait`. The first attempt is
+/// never cut short. `on_failure` receives the error and the duration of each failed attempt.
+///
+/// # Errors
+///
+/// Returns the error of the last completed attempt.
+pub async fn check_with_retries(
+    client: &LockClient,
+    wait: Duration,
+    mut on_failure: impl FnMut(&Error, Duration),
+) -> Result<Vec<Finding>> {
+    let context = client.context();
+    let started = context.clock.now();
+    let mut attempt_started = started;
+    let mut backoff = BACKOFF;
+    let mut result = check_service(client).await;
+    loop {
+        let error = match result {
+            Ok(findings) => return Ok(findings),
+            Err(error) => error,
+        };
+        let now = context.clock.now();
+        on_failure(&error, now.since(attempt_started));
+
+        let period = if error.is_hiccup() { wait.max(context.service.timeouts.retry_period()) } else { wait };
+        let time_left = period.saturating_sub(now.since(started));
+        let own_delay = jitter(backoff.advance(), fastrand::f32());
+        if error.kind() != ErrorKind::Unavailable || own_delay >= time_left {
+            return Err(error);
+        }
+        // The server may request a longer delay.
+        let delay = error.retry_delay(own_delay).max(own_delay);
+        if delay >= time_left {
+            return Err(error.followed_by("; the server requests a retry after ", &format!("{delay:.0?}")));
+        }
+
+        client.sleep(delay).await?;
+        attempt_started = context.clock.now();
+        result = tokio::select! {
+            biased;
+            result = check_service(client) => result,
+            _ = client.sleep(time_left - delay) => return Err(error),
+        };
+    }
+}
+
+/// Fails with the first refusal. Among unavailable servers it prefers one that may recover soon.
+async fn check_service(client: &LockClient) -> Result<Vec<Finding>> {
+    let findings = quick_preflight(client).await?;
+    let mut refusals = findings.iter().cloned().filter_map(Finding::into_error);
+    let Some(first) = refusals.next() else { return Ok(findings) };
+    if first.is_hiccup() || first.kind() != ErrorKind::Unavailable {
+        return Err(first);
+    }
+    Err(refusals.find(Error::is_hiccup).unwrap_or(first))
+}

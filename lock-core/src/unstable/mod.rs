@@ -1,0 +1,23 @@
+//! What lockctl needs beyond the stable API, some of it through `lock-config`.
+//!
+//! **This module may change in any release.** The compatibility policy does not cover it, and `fencelock` does not
+//! re-export it. Applications and backends should not use it.
+
+mod acquisition;
+mod connect;
+mod url;
+mod watermarks;
+
+/// Moves clients from one lock service to another while they keep running. See `docs/migration.md`.
+pub mod migration {
+    pub use crate::migration::{
+        Activity, HistoryFindings, Migration, MigrationStatus, Outsider, Outsiders, Phase, check_history, discard,
+        offset_between,
+    };
+}
+
+pub use self::acquisition::{FirstAttempt, drop_as_lost, on_takeover, wait_error, with_stop_margin};
+pub use self::connect::{check_with_retries, quick_preflight, resolved_options};
+pub use self::url::{set_hosts, show_role, without_client_options};
+pub use self::watermarks::{TakeoverStatus, check_watermarks, takeover_status};
+pub use crate::primitives::PeriodicRun;
