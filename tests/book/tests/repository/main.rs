@@ -1,6 +1,7 @@
-//! The manifests and the test scripts work as CONTRIBUTING.md and docs/testing.md describe.
+//! The manifests, the test scripts and lock-core's modules are arranged as the contributor docs describe.
 #![cfg(test)]
 
+mod layers;
 mod manifests;
 mod parts;
 mod summary;
