@@ -13,7 +13,8 @@ pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
             _ => return Err(with_equivalent(invalid_database(text).unwrap_or(error), text)),
         },
     };
-    show_role(&mut url, Description::find(url.scheme()).is_some_and(|scheme| scheme.properties.is_sql));
+    let is_sql = Description::find(url.scheme()).is_some_and(|scheme| scheme.properties.is_sql);
+    show_role(&mut url, is_sql);
     Ok(url)
 }
 

@@ -28,7 +28,7 @@ pub use crate::file::FileFence;
 pub use crate::object::{ConditionalStore, ObjectError, ObjectFence};
 #[cfg(feature = "object-store")]
 #[doc(hidden)]
-pub use crate::object::{Probe, is_conflict};
+pub use crate::object::{Probe, Verdict, is_conflict};
 #[cfg(feature = "redis")]
 pub use crate::redis::RedisFence;
 #[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]

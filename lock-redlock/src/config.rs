@@ -128,13 +128,15 @@ fn find_problem(servers: &[RedisConfig]) -> Option<String> {
 /// A valid value of the URL option `drift`.
 struct Drift(f64);
 
-impl std::str::FromStr for Drift {
-    type Err = ();
+struct InvalidDrift;
 
-    fn from_str(text: &str) -> Result<Self, ()> {
+impl std::str::FromStr for Drift {
+    type Err = InvalidDrift;
+
+    fn from_str(text: &str) -> Result<Self, InvalidDrift> {
         match text.parse() {
             Ok(drift) if VALID_DRIFTS.contains(&drift) => Ok(Self(drift)),
-            _ => Err(()),
+            _ => Err(InvalidDrift),
         }
     }
 }

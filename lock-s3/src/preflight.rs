@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Finding, Result};
-use lock_fence::Probe;
+use lock_fence::{Probe, Verdict};
 use lock_net::http::Overlap;
 use lock_net::verification_warning;
 use object_store::ObjectStoreExt;
@@ -106,8 +106,10 @@ async fn probe(session: &Arc<Session>, config: &S3Config, rounds: u8, trace: &Tr
 
 /// Checks that the conditional writes are atomic, and that a read then returns the last one.
 async fn check_writes(session: &Arc<Session>, probe: &Probe, trace: &Trace) -> Result<()> {
-    let verdict = probe.run(&session.client).await.map_err(from_store)?;
-    let written_tag = verdict.map_err(unsafe_store)?;
+    let written_tag = match probe.run(&session.client).await.map_err(from_store)? {
+        Verdict::Passed { e_tag } => e_tag,
+        Verdict::Failed(fault) => return Err(unsafe_store(fault)),
+    };
     let object = Arc::clone(session).get(&probe.path, trace).await?;
     match (written_tag, object) {
         (Some(tag), Some(object)) if tag.trim_matches('"') == object.e_tag.trim_matches('"') => Ok(()),

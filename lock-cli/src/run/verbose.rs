@@ -28,7 +28,8 @@ impl Steps {
     pub(crate) fn acquired(&mut self, held: &Held) {
         let waited = self.end_step();
         for guard in held.guards() {
-            let (name, token) = (guard.name(), guard.token());
+            let name = guard.name();
+            let token = guard.token();
             log_step(|| format!("acquired lock {name:?} after {waited:.3} s; fencing token {token}"));
             self.acquired.push(name.clone());
         }

@@ -48,7 +48,7 @@ async fn an_option_comes_before_a_variable_and_a_url_before_a_configuration() {
     assert_eq!(token_of(one).await, 3001);
     for (number, locks) in locks.iter().enumerate() {
         let was_used = fs::read_dir(locks.path("locks")).is_ok();
-        assert!(was_used, "service {number} was asked once");
+        assert!(was_used, "service {number} has received a request");
     }
 }
 

@@ -206,7 +206,7 @@ async fn an_extension_keeps_the_command_running() {
     watchdog.extend(start + HOUR, Duration::from_secs(10));
     watchdog.started().await;
     assert_eq!(watchdog.report().await, "exited 0");
-    assert!(now() > start + Duration::from_secs(1), "without the extension it would have been asked to end");
+    assert!(now() > start + Duration::from_secs(1), "without the extension it would have got SIGTERM");
 }
 
 #[tokio::test]
@@ -242,7 +242,7 @@ async fn what_the_command_leaves_in_its_group_is_ended_before_its_end_is_reporte
     assert!(ends.starts_with("ends-rest sleep (process "), "{ends}");
     assert_eq!(watchdog.report().await, "exited 0");
     assert!(!members.into_iter().any(is_alive));
-    assert!(test_kill_process_group(group).is_err(), "nobody is left to be waited for either");
+    assert!(test_kill_process_group(group).is_err(), "no zombie is left either");
     watchdog.ends().await;
 }
 

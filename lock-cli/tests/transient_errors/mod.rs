@@ -15,7 +15,7 @@ pub(crate) fn register(tests: &mut Tests) {
     let on_s3 = tests![
         cost::a_job_on_amazon_s3_sends_no_probe,
         holders::a_resent_write_does_not_fail_a_job,
-        start::a_long_hiccup_neither_skips_a_job_nor_sends_mail,
+        start::a_long_stall_neither_skips_a_job_nor_sends_mail,
         start::a_job_waits_as_long_as_the_server_requests,
     ];
     tests.add(Some(MINIO), on_s3);
@@ -24,9 +24,9 @@ pub(crate) fn register(tests: &mut Tests) {
         tests.on_each_with(start::a_job_runs_once_whichever_request_fails, fault).on_servers().in_ci(&[Redis]);
     }
     tests.on_servers(start::periodic_jobs_permits_and_sets_survive_any_lost_response);
-    tests.on_servers(start::connect_retries_a_hiccup).in_ci(&[Redis, Postgres, MySql, S3]);
+    tests.on_servers(start::connect_retries_a_short_lived_error).in_ci(&[Redis, Postgres, MySql, S3]);
     tests.on_servers(start::a_refused_connection_is_not_retried).in_ci(Kind::FAST);
-    tests.on_servers(start::a_hiccup_does_not_make_a_job_wait_for_a_holder).in_ci(&[Redis]);
+    tests.on_servers(start::a_short_lived_error_does_not_make_a_job_wait_for_a_holder).in_ci(&[Redis]);
     tests.on_servers(cost::a_short_job_does_little_more_than_lock).in_ci(&[Redis, Etcd, MySql]);
     tests.on_servers(slow::a_call_survives_while_each_response_is_in_time).in_ci(&[S3]);
     tests.on_servers(slow::extensions_may_take_longer_than_op_timeout);

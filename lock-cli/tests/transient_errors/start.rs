@@ -41,7 +41,7 @@ pub(super) async fn periodic_jobs_permits_and_sets_survive_any_lost_response(kin
     }
 }
 
-pub(super) async fn connect_retries_a_hiccup(kind: Kind) {
+pub(super) async fn connect_retries_a_short_lived_error(kind: Kind) {
     let service = Deployment::start(kind).await;
     let proxy = FaultProxy::start(&service, Fault::LoseRequest).await;
     proxy.fail(1);
@@ -59,7 +59,7 @@ pub(super) async fn a_refused_connection_is_not_retried(kind: Kind) {
     }
 }
 
-pub(super) async fn a_hiccup_does_not_make_a_job_wait_for_a_holder(kind: Kind) {
+pub(super) async fn a_short_lived_error_does_not_make_a_job_wait_for_a_holder(kind: Kind) {
     let service = Deployment::start(kind).await;
     let _holder = Locks::at(service.url()).holder("a", &[]).await;
     let proxy = FaultProxy::start(&service, Fault::LoseResponse).await;
@@ -87,7 +87,7 @@ pub(super) async fn a_job_waits_as_long_as_the_server_requests() {
 }
 
 /// The failures end around the time at which lockctl would explain a wait.
-pub(super) async fn a_long_hiccup_neither_skips_a_job_nor_sends_mail() {
+pub(super) async fn a_long_stall_neither_skips_a_job_nor_sends_mail() {
     let service = Deployment::start(Kind::S3).await;
     let jobs = (0..12).map(async |job| {
         let mut first_request = None;

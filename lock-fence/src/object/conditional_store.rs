@@ -5,7 +5,7 @@ use object_store::path::Path;
 use object_store::{Error as StoreError, ObjectStore, ObjectStoreExt};
 
 use super::error::failed;
-use super::probe::Probe;
+use super::probe::{Probe, Verdict};
 use crate::error::{Error, Result};
 
 /// An object store that has been seen to enforce conditional writes. Create it once, and use it for all fences.
@@ -40,11 +40,11 @@ impl ConditionalStore {
         let verdict = match result {
             Ok(verdict) => verdict,
             Err(StoreError::NotImplemented { .. } | StoreError::NotSupported { .. }) => {
-                Err("does not support conditional writes")
+                Verdict::Failed("does not support conditional writes")
             }
             Err(error) => return Err(failed(error)),
         };
-        if let Err(fault) = verdict {
+        if let Verdict::Failed(fault) = verdict {
             return Err(Error::Unsupported(format!("the object store {fault}, so it cannot be fenced")));
         }
         Ok(Self(Arc::new(store)))

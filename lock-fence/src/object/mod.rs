@@ -14,7 +14,7 @@ use object_store::{Attribute, Attributes, ObjectStoreExt, PutMode, PutOptions, P
 pub use self::conditional_store::ConditionalStore;
 pub use self::error::ObjectError;
 use self::error::failed;
-pub use self::probe::{Probe, is_conflict};
+pub use self::probe::{Probe, Verdict, is_conflict};
 use crate::error::{Error, Result};
 use crate::file_name::file_name;
 use crate::holder::Holder;

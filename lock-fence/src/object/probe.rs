@@ -28,6 +28,18 @@ pub struct Probe {
     pub overlap_extensions: Extensions,
 }
 
+/// What a [`Probe`] has found out about a store.
+#[derive(Debug)]
+pub enum Verdict {
+    /// Each round has accepted exactly one write.
+    Passed {
+        /// The object's ETag after the last round.
+        e_tag: Option<String>,
+    },
+    /// The store has the fault that this text describes.
+    Failed(&'static str),
+}
+
 impl Probe {
     /// The fault of a store that has accepted no write of a round.
     pub const REJECTS_ALL: &str = "rejects writes whose condition holds";
@@ -38,22 +50,22 @@ impl Probe {
         Self { path, rounds: 3, overlap_bytes: 1 << 20, overlap_extensions: Extensions::new() }
     }
 
-    /// Runs all rounds. The inner result is the verdict: the object's last ETag, or a description of the store's fault.
+    /// Runs all rounds.
     ///
     /// # Errors
     ///
     /// Returns the error of a failed request. A conflict is not an error.
-    pub async fn run(&self, store: &dyn ObjectStore) -> Result<Result<Option<String>, &'static str>> {
+    pub async fn run(&self, store: &dyn ObjectStore) -> Result<Verdict> {
         let mut version = None;
         for round in 0..self.rounds {
             let mode = version.map_or(PutMode::Create, PutMode::Update);
             let accepted = self.run_round(store, round, mode).await?;
             match accepted.only_write() {
                 Ok(write) => version = Some(write.clone().into()),
-                Err(fault) => return Ok(Err(fault)),
+                Err(fault) => return Ok(Verdict::Failed(fault)),
             }
         }
-        Ok(Ok(version.and_then(|version| version.e_tag)))
+        Ok(Verdict::Passed { e_tag: version.and_then(|version| version.e_tag) })
     }
 
     async fn run_round(&self, store: &dyn ObjectStore, round: u8, mode: PutMode) -> Result<AcceptedWrites> {

@@ -22,9 +22,9 @@ pub struct Probe {
 
 impl Probe {
     /// Creates a probe that sends `request` verbatim, including any line endings, and expects the response to contain
-    /// `answer`.
-    pub fn new(request: impl Into<String>, answer: impl Into<String>) -> Self {
-        Self { request: request.into(), expected: answer.into() }
+    /// `expected`.
+    pub fn new(request: impl Into<String>, expected: impl Into<String>) -> Self {
+        Self { request: request.into(), expected: expected.into() }
     }
 
     /// Returns `true` if the server at `address` sends the expected response within 5 s.

@@ -45,17 +45,17 @@ pub(super) enum Mutant {
 impl Mutant {
     /// The mutants of exclusive locks, with a scenario that each breaks.
     pub(super) const EXCLUSIVE: [(Self, &str); 11] = [
-        (Self::ReadsTheDeadlineBeforeTheClock, "a holder extends while another asks"),
-        (Self::ListsOnlyOnce, "one is slow while another goes on"),
-        (Self::SkipsThePredecessorCheck, "one is slow while another goes on"),
-        (Self::LinksOverAName, "a new lock is asked for by two"),
-        (Self::RemovesTheHighestFirst, "some were stopped half-way"),
-        (Self::RemovesItsRecordToReleaseIt, "a new lock is asked for by two"),
-        (Self::ExtendsAfterExpiry, "a holder extends while another asks"),
+        (Self::ReadsTheDeadlineBeforeTheClock, "a holder extends while another client acquires"),
+        (Self::ListsOnlyOnce, "a client is slow while another continues"),
+        (Self::SkipsThePredecessorCheck, "a client is slow while another continues"),
+        (Self::LinksOverAName, "two clients acquire a new lock"),
+        (Self::RemovesTheHighestFirst, "some clients were stopped midway"),
+        (Self::RemovesItsRecordToReleaseIt, "two clients acquire a new lock"),
+        (Self::ExtendsAfterExpiry, "a holder extends while another client acquires"),
         (Self::LinksAHigherTokenDirectly, "higher tokens were seen"),
-        (Self::IgnoresItsRelease, "it is released while it is asked for"),
-        (Self::LinksBeforePublishingTheDeadline, "three ask at once"),
-        (Self::RemovesTheOldDeadlineFirst, "a holder extends while another asks"),
+        (Self::IgnoresItsRelease, "a claim is released during its acquire"),
+        (Self::LinksBeforePublishingTheDeadline, "three clients acquire concurrently"),
+        (Self::RemovesTheOldDeadlineFirst, "a holder extends while another client acquires"),
     ];
 
     /// The mutants of shared locks, with a scenario that each breaks, and the violation.

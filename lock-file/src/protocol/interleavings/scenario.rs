@@ -99,28 +99,28 @@ pub(super) fn exclusive() -> Vec<(&'static str, Scenario)> {
         ],
     };
     vec![
-        ("a new lock is asked for by two", scenario(Initial::Empty, 0, &[&[Acquire, Release], &[Acquire, Release]])),
-        ("a holder extends while another asks", scenario(Initial::Held, 3, &[&[Extend], &[Acquire]])),
+        ("two clients acquire a new lock", scenario(Initial::Empty, 0, &[&[Acquire, Release], &[Acquire, Release]])),
+        ("a holder extends while another client acquires", scenario(Initial::Held, 3, &[&[Extend], &[Acquire]])),
         (
-            "one is slow while another goes on",
+            "a client is slow while another continues",
             scenario(Initial::Free, 0, &[&[Acquire], &[Acquire, Release, Acquire, Release, Acquire]]),
         ),
         (
-            "a holder dies while others ask",
+            "a holder dies while another client acquires",
             Scenario { may_die: true, ..scenario(Initial::Held, 1, &[&[Extend, Release], &[Acquire, Release]]) },
         ),
         (
-            "one dies while others ask",
+            "a client dies while another acquires",
             Scenario { may_die: true, ..scenario(Initial::Free, 1, &[&[Acquire], &[Acquire]]) },
         ),
         ("a lock is force-released", scenario(Initial::Held, 1, &[&[Extend], &[ForceRelease], &[Acquire]])),
         ("higher tokens were seen", scenario(Initial::Free, 0, &[&[AcquireAbove(3), Release], &[AcquireAbove(1)]])),
         (
-            "it is released while it is asked for",
+            "a claim is released during its acquire",
             scenario(Initial::Free, 0, &[&[Acquire], &[MarkReleased], &[Acquire]]),
         ),
-        ("some were stopped half-way", half_way),
-        ("three ask at once", scenario(Initial::Free, 0, &[&[Acquire], &[Acquire], &[Acquire]])),
+        ("some clients were stopped midway", half_way),
+        ("three clients acquire concurrently", scenario(Initial::Free, 0, &[&[Acquire], &[Acquire], &[Acquire]])),
     ]
 }
 

@@ -178,7 +178,7 @@ impl Terminal {
                 java.arg(self.write(&format!("{name}.java"), &code));
                 java
             }
-            _ => panic!("nobody can run {language}"),
+            _ => panic!("no test can run {language}"),
         };
         // Some scripts have a parameter, such as a version.
         command.arg("1.4").current_dir(self.directory.path()).envs(self.env.iter().map(|(name, value)| (name, value)));

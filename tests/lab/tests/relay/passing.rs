@@ -105,7 +105,7 @@ async fn much_comes_through_unchanged_while_the_receiver_is_slow() {
         }
         kept = bytes;
     }
-    assert!(!sending.is_finished(), "{kept} bytes were taken from the sender and received by nobody");
+    assert!(!sending.is_finished(), "{kept} bytes were read from the sender and never delivered");
     let mut received = Stream::default();
     while received.length < LENGTH {
         assert!(received.read_and_verify(&mut served.0).await, "the stream ended after {}", received.length);

@@ -30,7 +30,7 @@ pub(crate) async fn a_stopped_server_accepts_and_answers_once_it_is_continued() 
         server.stop().unwrap();
         let mut connection = Connection::to(&server).await;
         connection.send("PING").await;
-        assert!(connection.0.try_read(&mut [0]).is_err(), "a stopped server has answered");
+        assert!(connection.0.try_read(&mut [0]).is_err(), "a stopped server has responded");
         server.continue_().unwrap();
         connection.assert_receives("+PONG\r\n").await;
     }
