@@ -73,7 +73,7 @@ impl KubernetesConfig {
     /// Authenticates with the bearer token `password`, instead of the token from the URL or of the pod.
     ///
     /// The token itself identifies the user, so `user` can be empty. It is neither sent nor compared with the token's
-    /// user, and causes no impersonation.
+    /// user, and causes no impersonation. If the client also has a certificate, the API server may use that instead.
     ///
     /// With a kubeconfig, a `server` with `http://`, or an earlier [`with_client`](Self::with_client), each call of the
     /// backend fails with [`InvalidConfig`](ErrorKind::InvalidConfig).

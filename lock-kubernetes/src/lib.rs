@@ -33,4 +33,5 @@ mod store;
 mod watch;
 
 pub use config::KubernetesConfig;
+pub use lock_core::Tls;
 pub use store::{KubernetesBackend, LeaseStore};

@@ -105,7 +105,7 @@ impl MySqlConfig {
     /// Requires TLS, and replaces all TLS options of the URL. The mode is `VERIFY_IDENTITY`, or `REQUIRED` after
     /// [`Tls::without_verification`]. Only a URL can select `VERIFY_CA`.
     ///
-    /// A Unix socket has no TLS. With one, each call of the backend fails with
+    /// The client uses no TLS on a Unix socket. With one, each call of the backend fails with
     /// [`InvalidConfig`](ErrorKind::InvalidConfig).
     ///
     /// URL: the options `ssl-mode`, `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.

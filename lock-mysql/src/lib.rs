@@ -39,4 +39,5 @@ mod variables;
 mod watch;
 
 pub use config::MySqlConfig;
+pub use lock_core::Tls;
 pub use store::{MySqlBackend, TableStore};

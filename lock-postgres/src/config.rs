@@ -73,12 +73,15 @@ impl PostgresConfig {
     }
 
     /// Authenticates as this role, with this password. Both replace what the URL or an earlier setter gave. By default,
-    /// the role has the name of the operating system's user, and there is no password.
+    /// there is no password. The default role, which an empty `user` selects, has the name of the operating system's
+    /// user.
     ///
     /// URL: `user:password@`, or `user@` with the option `password_file`.
     #[must_use]
-    pub fn with_login(self, user: impl Into<String>, password: Password) -> Self {
-        self.with_user(user).with_password(password)
+    pub fn with_login(mut self, user: impl Into<String>, password: Password) -> Self {
+        let user = user.into();
+        self.user = if user.is_empty() { None } else { Some(Secret::new(user)) };
+        self.with_password(password)
     }
 
     /// Sets the role to authenticate as. The default is the name of the operating system's user.
@@ -212,5 +215,11 @@ mod tests {
         assert_eq!(config.tls.security(), Security::VerifiedName);
         let config = config.with_tls(Tls::new().without_verification());
         assert_eq!(config.tls.security(), Security::Encrypted);
+    }
+
+    #[test]
+    fn an_empty_user_selects_the_default_role() {
+        let config = PostgresConfig::from_url(&"postgres://old@db/shop".parse().unwrap()).unwrap();
+        assert!(config.with_login("", Password::Given(Secret::new("hunter2"))).user.is_none());
     }
 }

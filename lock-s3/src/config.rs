@@ -97,6 +97,9 @@ impl S3Config {
     /// Signs requests with the access key ID `user` and the secret access key `password`, instead of the keys from the
     /// URL or the environment. A [provider](Password::Provider) may return another ID, and a session token.
     ///
+    /// As with keys in the URL, a profile's endpoint then no longer applies. **Set the URL's `endpoint` instead**, or
+    /// the client uses another server than those that get their keys from the profile.
+    ///
     /// URL: `KEY_ID:SECRET@`, or `KEY_ID@` with the option `password_file`.
     #[must_use]
     pub fn with_login(mut self, user: impl Into<String>, password: Password) -> Self {

@@ -40,4 +40,5 @@ mod target;
 mod transport;
 
 pub use config::S3Config;
+pub use lock_core::Tls;
 pub use store::{BucketStore, S3Backend};

@@ -118,7 +118,8 @@ impl ZooKeeperConfig {
         self
     }
 
-    /// Authenticates with ZooKeeper's `digest` scheme. By default, the client sends no user or password.
+    /// Authenticates with ZooKeeper's `digest` scheme, and no longer with SASL if that was selected. By default, the
+    /// client sends no user or password.
     ///
     /// URL: `user:password@`, or `user@` with the option `password_file`.
     #[must_use]

@@ -188,6 +188,28 @@ mod tests {
         Environment::with(&config, &Variables { lookup: &lookup })
     }
 
+    /// See <https://github.com/brianc/node-postgres/issues/3355>.
+    #[test]
+    fn with_tls_overrides_the_url_and_the_variables() {
+        let lookup = |name: &str| match name {
+            "PGSSLMODE" => Some("require".into()),
+            "PGSSLROOTCERT" => Some("/other".into()),
+            _ => None,
+        };
+        for options in ["sslmode=require", "sslmode=verify-ca&sslrootcert=/old", "sslmode=disable"] {
+            for ca in [Some("/own"), None] {
+                let tls = match ca {
+                    Some(file) => lock_core::Tls::new().with_ca(file),
+                    None => lock_core::Tls::new(),
+                };
+                let config = config(options).with_tls(tls);
+                let policy = Environment::with(&config, &Variables { lookup: &lookup }).tls.unwrap();
+                let found = policy.ca().and_then(Path::to_str);
+                assert_eq!((policy.security(), found), (Security::VerifiedName, ca), "{options}");
+            }
+        }
+    }
+
     #[test]
     fn variables_raise_the_security_unless_the_url_decides() {
         use Security::{Encrypted, Optional, VerifiedChain, VerifiedName};

@@ -120,6 +120,7 @@ fn main() -> ExitCode {
         sentinel::a_client_recovers_when_its_sentinel_starts_and_disconnects_on_close,
         sentinel::the_sentinels_have_their_own_credentials,
         sentinel::tls_covers_the_sentinels_and_the_primary,
+        sentinel::the_setters_cover_the_sentinels_and_the_primary,
         sentinel::a_client_follows_a_sentinel_that_starts_over_at_epoch_0,
         sentinel::a_wrong_service_or_server_is_explained,
         sentinel::a_sentinel_in_a_plain_url_gets_the_correct_url,

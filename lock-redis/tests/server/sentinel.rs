@@ -2,7 +2,7 @@
 use std::fs;
 use std::time::Duration;
 
-use lock_core::{Backend, ErrorKind, Level};
+use lock_core::{Backend, ErrorKind, Level, Password, Secret, Tls};
 use lock_lab::{Port, Server, redis, redis_sentinel, refusal, soon, write_certificates};
 use lock_redis::{RedisBackend, RedisConfig, SentinelConfig, parts};
 use tempfile::TempDir;
@@ -177,4 +177,50 @@ pub(crate) async fn the_preflight_reports_the_topology_the_failover_time_and_the
     let sentinels = finding(&findings, "sentinels");
     assert!(sentinels.found.contains(&format!("sentinel at {}", group.servers()[5].address())), "{sentinels:?}");
     assert_eq!(sentinels.level, Level::Warning);
+}
+
+/// See <https://github.com/redis/redis-py/issues/1002>.
+pub(crate) async fn the_setters_cover_the_sentinels_and_the_primary() {
+    let files = TempDir::new().unwrap();
+    write_certificates(files.path()).unwrap();
+    let [ca, cert, key] = ["ca.pem", "cert.pem", "key.pem"].map(|name| files.path().join(name).display().to_string());
+    let primary_port = Port::reserve().unwrap();
+    let sentinel_port = Port::reserve().unwrap();
+    let tls = |port: &Port| {
+        let port = port.number().to_string();
+        ["--tls-port", &port, "--tls-ca-cert-file", &ca, "--tls-cert-file", &cert, "--tls-key-file", &key]
+            .map(String::from)
+    };
+    let [primary, _sentinel] = Server::start_together(|[first, second]| {
+        let primary =
+            redis(first).with_args(["--user", "app", "on", ">s3cret", "allkeys", "allchannels", "allcommands"]);
+        let sentinel = redis_sentinel(second, primary_port.address()).with_args([
+            "--tls-replication",
+            "yes",
+            "--requirepass",
+            "s3cret-sentinel",
+        ]);
+        [primary.with_args(tls(&primary_port)), sentinel.with_args(tls(&sentinel_port))]
+    })
+    .await
+    .unwrap();
+    let given = |password: &str| Password::Given(Secret::new(password));
+    let open = |tls: Tls, sentinel_password: &str, password: &str| {
+        let sentinels = SentinelConfig::new([("127.0.0.1", sentinel_port.number())], "main")
+            .with_login("", given(sentinel_password));
+        let config = RedisConfig::via_sentinel(sentinels).with_tls(tls.with_identity(&cert, &key));
+        RedisBackend::new(config.with_login("app", given(password)))
+    };
+    let trusting = || Tls::new().with_ca(&ca);
+
+    acquires(&open(trusting(), "s3cret-sentinel", "s3cret"), &claim("a")).await;
+    assert_refused(&backend_at(&format!("redis://{}", primary.address())), &claim("a")).await;
+    for (backend, cause) in [
+        (open(Tls::new(), "s3cret-sentinel", "s3cret"), "certificate"),
+        (open(trusting(), "s3cret-wrong", "s3cret"), "sentinel at"),
+        (open(trusting(), "s3cret-sentinel", "s3cret-wrong"), "redis at"),
+    ] {
+        let error = backend.try_acquire(&claim("b")).await.unwrap_err();
+        assert!(error.kind() == ErrorKind::Denied && error.to_string().contains(cause), "{error}");
+    }
 }

@@ -1,7 +1,11 @@
 //! These only resolve a configuration. They send no request.
 use lock_core::{Password, Secret, Tls};
+use lock_net::SharedTimeouts;
+use lock_net::http::{Programs, Router};
 
 use super::*;
+use crate::credentials::{Services, Sso};
+use crate::network::Network;
 
 const KEYS: &str = "ACCESS_KEY_ID=id SECRET_ACCESS_KEY=secret";
 
@@ -154,4 +158,35 @@ fn a_profile_never_moves_a_client_that_has_other_keys_to_another_bucket() {
         let found = (&*found, matches!(target.keys, KeySource::Profile), target.ignored_profile.is_some());
         assert_eq!(found, (location, uses_profile, warns), "{variables}, {settings}");
     }
+}
+
+/// See <https://github.com/duckdb/duckdb-httpfs/issues/254>.
+#[tokio::test]
+async fn with_login_does_not_inherit_the_session_token_of_the_variables() {
+    let config = parse("s3://shop").unwrap().with_login("new", Password::Given(Secret::new("hunter2")));
+    let target = resolve_config(&config, &format!("{KEYS} SESSION_TOKEN=lambda"), "").unwrap();
+    // Any other source could send a request.
+    assert!(matches!(target.keys, KeySource::Configured(_)));
+
+    let variables = [("AWS_SESSION_TOKEN".to_owned(), "lambda".into())].into_iter().collect();
+    let environment = Environment { variables, home: None };
+    let router = Router::from_env(Some(false));
+    let network = Network { authorities: Authorities::System, router, timeouts: SharedTimeouts::default() };
+    let programs = Programs::default();
+    let services = Services { environment: &environment, region: "us-east-1", network: &network, programs: &programs };
+    let keys = target.keys.fetch(&services, &Sso::default()).await.unwrap();
+    assert_eq!((keys.credential.key_id.as_str(), keys.credential.token.as_deref()), ("new", None));
+}
+
+#[test]
+fn with_login_ignores_the_endpoint_of_a_profile_as_the_urls_keys_do() {
+    let profile = "[default]\ncredential_process = keys\nendpoint_url = http://minio";
+    let config = parse("s3://shop").unwrap();
+    let target = resolve_config(&config, "PROFILE=default", profile).unwrap();
+    assert_eq!(target.location.server.to_string(), "http://minio");
+
+    let config = config.with_tls(Tls::new()).with_login("new", Password::Given(Secret::new("hunter2")));
+    let target = resolve_config(&config, "PROFILE=default", profile).unwrap();
+    assert_eq!(target.location.server.to_string(), "https://s3.us-east-1.amazonaws.com");
+    assert!(target.ignored_profile.is_some());
 }
