@@ -14,9 +14,8 @@ use crate::{Error, ErrorKind, Result};
 
 /// Where the keepers of a client and the connections of its backend run.
 ///
-/// By default that is a dedicated thread, started by the first call. There, a blocking call of the
-/// application cannot delay extensions. Guards can be dropped outside of any runtime, and programs without a runtime
-/// can use locks.
+/// By default that is a dedicated thread, started by the first call. There, a blocking call of the application cannot
+/// delay extensions. Guards can be dropped outside of any runtime, and programs without a runtime can use locks.
 pub(crate) struct Background {
     pub(crate) context: Arc<ClientContext>,
     runtime: Mutex<Runtime>,
@@ -31,7 +30,7 @@ enum Runtime {
     NotStarted,
     /// The caller's runtime. The supervisor has not been started there yet.
     External(Handle),
-    /// The supervisor runs there.
+    /// The runtime on which the supervisor runs.
     Running(Handle),
 }
 
@@ -52,8 +51,10 @@ impl Background {
     pub(crate) fn spawn(&self, task: Task) -> Result<()> {
         let Err(task) = self.context.inbox.spawn(task) else { return Ok(()) };
         let runtime = self.runtime()?;
-        // That may have opened the inbox, and the next task must not overtake this one.
-        self.context.inbox.spawn(task).unwrap_or_else(|task| drop(runtime.spawn(task)));
+        // Starting the runtime may have opened the inbox, through which the next task must not overtake this one.
+        if let Err(task) = self.context.inbox.spawn(task) {
+            runtime.spawn(task);
+        }
         Ok(())
     }
 
@@ -76,22 +77,23 @@ impl Background {
         fn failed(error: std::io::Error) -> Error {
             Error::new(ErrorKind::Unexpected, format!("cannot start the client's thread: {error}")).with_source(error)
         }
-        let (supervisor, (started, start)) = (self.supervisor(), mpsc::channel());
+        let supervisor = self.supervisor();
+        let (handle_sender, handle_receiver) = mpsc::channel();
         let context = Arc::clone(&self.context);
         let thread = std::thread::Builder::new().name("lock-client".to_owned());
         let thread = thread.spawn(move || {
-            // Made on this thread: a runtime that turns out not to be needed cannot be dropped inside another one.
+            // The runtime is built on this thread, since an unused one cannot be dropped inside another runtime.
             let runtime = match Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => runtime,
                 Err(error) => {
-                    // The receiver is still there: it waits for this.
-                    let _ = started.send(Err(error));
+                    // This cannot fail, since the receiver is waiting.
+                    let _ = handle_sender.send(Err(error));
                     return;
                 }
             };
             runtime.spawn(context.inbox.open());
             let registration = exit::register(context, runtime.handle().clone());
-            let _ = started.send(Ok(runtime.handle().clone()));
+            let _ = handle_sender.send(Ok(runtime.handle().clone()));
             runtime.block_on(supervisor);
             drop(registration);
             // A blocking call that hangs in a backend must not keep this thread.
@@ -99,22 +101,23 @@ impl Background {
         });
         // The thread is not joined: it exits when the supervisor does.
         thread.map_err(failed)?;
-        let handle = start.recv().unwrap_or_else(|_| Err(std::io::Error::other("the thread exited during startup")));
+        let handle =
+            handle_receiver.recv().unwrap_or_else(|_| Err(std::io::Error::other("the thread exited during startup")));
         handle.map_err(failed)
     }
 
-    /// Runs for as long as the client. While locks are held, it notices when the clock jumps. At the end, it closes the
-    /// backend once every keeper is done. It does nothing for waiters: they read the clock every 2 s anyway,
-    /// and hundreds of waiting processes must not wake up needlessly.
+    /// Returns the task that runs for as long as the client. While locks are held, it detects clock jumps. At the end,
+    /// it closes the backend once every keeper is done. It does nothing for waiters: they read the clock every 2 s
+    /// anyway, and hundreds of waiting processes must not wake up needlessly.
     fn supervisor(&self) -> impl Future<Output = ()> + Send + 'static {
-        let (context, stopped) = (Arc::clone(&self.context), SetOnDrop(Arc::clone(&self.stopped)));
+        let context = Arc::clone(&self.context);
+        let stopped = SetOnDrop(Arc::clone(&self.stopped));
         let stopping = Arc::clone(&self.stopping);
         async move {
             let checks = async {
                 loop {
                     context.keepers.wait_until_holding().await;
-                    // It checks that again after each check of the clock, and not at the end of each hold, since most
-                    // are short.
+                    // Most holds are short, so the end of one does not wake this task.
                     while context.keepers.is_holding() {
                         check_clock(&context).await;
                     }

@@ -18,7 +18,7 @@ use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, 
 /// Above this many claims, sending their results together increases throughput. Below, it only adds latency.
 const MANY_CLAIMS: usize = 32;
 
-/// What all tasks of one client use.
+/// The state that all tasks of one client share.
 pub(crate) struct ClientContext {
     pub(crate) settings: Settings,
     pub(crate) clock: Clock,
@@ -127,14 +127,15 @@ impl ClientContext {
         self.log.shed(name, operation, error);
     }
 
-    /// It must not be called in a fork, which would return the same IDs as its parent.
+    /// Returns an unused owner ID. Do not call this in a fork, which would get the same IDs as its parent.
     pub(crate) fn new_owner(&self) -> OwnerId {
         let mut owners = lock(&self.unused_owners);
-        owners.pop().unwrap_or_else(|| {
-            let [new, others @ ..] = OwnerId::random_many();
-            owners.extend(others);
-            new
-        })
+        if let Some(owner) = owners.pop() {
+            return owner;
+        }
+        let [new, others @ ..] = OwnerId::random_many();
+        owners.extend(others);
+        new
     }
 
     /// Sends the result of an acquire or a release to its caller. Returns `false` if the caller is known to have gone.

@@ -1,6 +1,6 @@
+//! The task of a claim: it passes events to the lifecycle, and performs the resulting actions.
 use std::cell::RefCell;
 use std::future::poll_fn;
-use std::mem::replace;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::admission::Slot;
 use super::context::ClientContext;
-use super::local_queue::Ticket;
+use super::local_queue::{Position, Ticket};
 use super::outcome::{HeldLease, Outcome, log_release, log_waiting, outcome_of, record};
 use super::registry::Registration;
-use super::service::CallTimeout;
+use super::service::{CallStatus, CallTimeout};
 use super::timer::Timer;
 use super::watch::{Target, Watches};
 use crate::backend::CallScope;
@@ -50,11 +50,10 @@ struct Driver {
     registration: Registration,
 }
 
-/// What a panic of the backend discards.
+/// The state that is discarded when the backend panics.
 #[derive(Default)]
 struct Io {
-    /// The pending acquire or release request. [`Keeper::run`] starts and polls its call.
-    request: Option<(Operation, CallTimeout)>,
+    request: Option<PendingRequest>,
     extensions: Option<JoinSet<Event>>,
     watch: Watches<Option<OwnedSemaphorePermit>>,
     /// Held from a holder's hint until the next event, which is the response to its check or a timeout.
@@ -62,6 +61,17 @@ struct Io {
     old_claim: Option<JoinHandle<()>>,
     held: Option<HeldLease>,
     caller: Option<oneshot::Sender<Outcome>>,
+}
+
+/// An acquire or release request. [`Keeper::run`] starts and polls its call.
+struct PendingRequest {
+    operation: Operation,
+    timeout: CallTimeout,
+}
+
+enum Start {
+    Fresh,
+    AfterPanic,
 }
 
 impl Keeper {
@@ -76,18 +86,22 @@ impl Keeper {
         self.driver.context.admission.backlog.add();
         Box::pin(async move {
             self.driver.context.admission.backlog.remove();
-            if AssertUnwindSafe(self.run(false)).catch_unwind().await.is_err() {
+            let has_panicked = AssertUnwindSafe(self.run(Start::Fresh)).catch_unwind().await.is_err();
+            if has_panicked {
                 self.driver.io = Io::default();
-                self.run(true).await;
+                self.run(Start::AfterPanic).await;
             }
         })
     }
 
-    async fn run(&mut self, has_panicked: bool) {
+    async fn run(&mut self, start: Start) {
         let Self { lifecycle, driver } = self;
-        let (context, metrics) = (Arc::clone(&driver.context), driver.metrics.clone());
-        let lease_deadline = || driver.ticket.lease().map(|lease| lease.deadline());
-        let mut event = if has_panicked { Event::Panicked(lease_deadline()) } else { Event::Wakeup };
+        let context = Arc::clone(&driver.context);
+        let metrics = driver.metrics.clone();
+        let mut event = match start {
+            Start::Fresh => Event::Wakeup,
+            Start::AfterPanic => Event::Panicked(driver.ticket.lease().map(|lease| lease.deadline())),
+        };
         let mut call = pin!(Fuse::terminated());
         let mut slot = context.admission.slot(&driver.ticket.signal);
         let mut release_permit = None;
@@ -95,9 +109,14 @@ impl Keeper {
         loop {
             let Some(deadline) = driver.deliver(lifecycle, &context, &mut slot, event) else { return };
             slot.withdraw_unless_requested();
-            if let (Some((operation, timeout)), true) = (&mut driver.io.request, call.is_terminated()) {
-                let is_first_release = matches!(operation, Operation::Release) && !replace(&mut has_released, true);
-                // No caller waits for this release. One could start to wait for a retry, so that is never delayed.
+            if let Some(PendingRequest { operation, timeout }) = &mut driver.io.request
+                && call.is_terminated()
+            {
+                let is_release = matches!(operation, Operation::Release);
+                let is_first_release = is_release && !has_released;
+                has_released |= is_release;
+                // Only a release that no caller waits for is delayed. A retry never is, since a caller could start to
+                // wait for it.
                 if is_first_release && driver.io.held.as_ref().is_some_and(|held| !held.lease.commands.has_release()) {
                     release_permit = Some(context.release_limit.acquire().await);
                     timeout.restart(context.clock.now());
@@ -148,10 +167,14 @@ async fn send(
     }
     let response = record(context, metrics, operation, claim.try_acquire_on(backend)).await;
     let response = response.map(|attempt| holder::limit_grant(attempt, &context.settings.capabilities));
-    Event::AcquireResponse(response.inspect(|attempt| context.highest_tokens.record_attempt(&claim.name, attempt)))
+    if let Ok(attempt) = &response {
+        context.highest_tokens.record_attempt(&claim.name, attempt);
+    }
+    Event::AcquireResponse(response)
 }
 
 impl Driver {
+    /// Passes `event` to the lifecycle. Returns when the next wake-up is due, or `None` if the claim is done.
     fn deliver(
         &mut self,
         lifecycle: &mut Lifecycle,
@@ -160,9 +183,11 @@ impl Driver {
         event: Event,
     ) -> Option<BootTime> {
         let is_between_attempts = self.io.caller.is_some() && !matches!(event, Event::AcquireResponse(_));
-        let (is_at_front, queue_outage) = if is_between_attempts { self.ticket.position() } else { (false, None) };
+        let position = if is_between_attempts { self.ticket.position() } else { Position::default() };
         self.io.caller.take_if(|caller| caller.is_closed());
-        self.io.check.take_if(|_| !matches!(event, Event::Hint));
+        if !matches!(event, Event::Hint) {
+            self.io.check = None;
+        }
         let lease = self.io.held.as_ref().map(|held| &held.lease);
         let slot = RefCell::new(slot);
         let no_response = || if slot.borrow().is_waiting() { context.not_sent() } else { context.no_response() };
@@ -170,9 +195,9 @@ impl Driver {
             settings: &context.settings,
             is_closing: context.keepers.is_closing(),
             is_caller_gone: self.io.caller.is_none(),
-            is_at_front,
-            queue_outage,
-            highest_token: is_between_attempts.then(|| context.highest_tokens.get(&self.ticket.name)).flatten(),
+            is_at_front: position.is_at_front,
+            queue_outage: position.outage,
+            highest_token: if is_between_attempts { context.highest_tokens.get(&self.ticket.name) } else { None },
             lease: lease.map_or(LeaseStatus::Active, |lease| lease.status()),
             command: lease.and_then(|lease| lease.commands.peek()),
             no_response: &no_response,
@@ -184,33 +209,45 @@ impl Driver {
                 slot.borrow_mut().finish(response.as_ref().err(), at.is_caller_gone, at.now)
             }
             Event::ExtendResponse(request, _) => context.admission.on_extension(*request),
-            Event::ReleaseResponse(response) => slot.borrow_mut().finish(response.as_ref().err(), false, at.now),
+            Event::ReleaseResponse(response) => {
+                let is_wasted = false;
+                slot.borrow_mut().finish(response.as_ref().err(), is_wasted, at.now);
+            }
             _ => {}
         }
         lifecycle.handle(&at, event, &mut |action, claim| self.perform(action, claim, at.now))
     }
 
+    /// Polls for any event but the response to the pending request.
     fn poll_event(&mut self, cx: &mut Context<'_>, deadline: BootTime) -> Poll<Event> {
         let Io { request, extensions, watch, check, old_claim, caller, .. } = &mut self.io;
-        match extensions.as_mut().map(|extensions| extensions.poll_join_next(cx)) {
-            Some(Ready(Some(Ok(response)))) => return Ready(response),
-            Some(Ready(Some(Err(error)))) if error.is_panic() => resume_unwind(error.into_panic()),
-            _ => {}
+        if let Some(extensions) = extensions {
+            match extensions.poll_join_next(cx) {
+                Ready(Some(Ok(response))) => return Ready(response),
+                Ready(Some(Err(error))) if error.is_panic() => resume_unwind(error.into_panic()),
+                _ => {}
+            }
         }
-        if old_claim.take_if(|keeper| keeper.poll_unpin(cx).is_ready()).is_some() {
+        if let Some(keeper) = old_claim
+            && keeper.poll_unpin(cx).is_ready()
+        {
+            *old_claim = None;
             return Ready(Event::OldClaimDone);
         }
-        let deadline = deadline.min(request.as_ref().map_or(NEVER, |(_, timeout)| timeout.next_check()));
+        let deadline = deadline.min(request.as_ref().map_or(NEVER, |request| request.timeout.next_check()));
         let is_caller_gone = caller.as_mut().is_some_and(|caller| caller.poll_closed(cx).is_ready());
         if !is_caller_gone && self.timer.poll_with_signal(cx, deadline, &self.ticket.signal).is_pending() {
             *check = ready!(watch.poll_hint(cx));
             return Ready(Event::Hint);
         }
-        Ready(match request.as_mut().map(|(operation, timeout)| (operation, timeout.check(&self.context.service))) {
-            None | Some((_, Ok(false))) => Event::Wakeup,
-            Some((_, Ok(true))) => Event::Overdue,
-            Some((Operation::Release, Err(timeout))) => Event::ReleaseResponse(Err(timeout)),
-            Some((_, Err(timeout))) => Event::AcquireResponse(Err(timeout)),
+        let Some(PendingRequest { operation, timeout }) = request else { return Ready(Event::Wakeup) };
+        Ready(match timeout.check(&self.context.service) {
+            CallStatus::Unchanged => Event::Wakeup,
+            CallStatus::BecameSlow => Event::Overdue,
+            CallStatus::TimedOut(error) if matches!(operation, Operation::Release) => {
+                Event::ReleaseResponse(Err(error))
+            }
+            CallStatus::TimedOut(error) => Event::AcquireResponse(Err(error)),
         })
     }
 
@@ -221,15 +258,20 @@ impl Driver {
                 // If the lock is granted, it has been held since now.
                 claim.about.since = Clock::wall();
                 let timeout = CallTimeout::new(&context.service, now, context.settings.overdue, claim.ttl);
-                io.request = Some((Operation::Acquire, timeout));
+                io.request = Some(PendingRequest { operation: Operation::Acquire, timeout });
             }
             (Action::SendRelease, _) => {
-                let timeout = CallTimeout::new(&context.service, now, context.service.call_timeout() / 10, claim.ttl);
-                io.request = Some((Operation::Release, timeout));
+                let slow_after = context.service.call_timeout() / 10;
+                let timeout = CallTimeout::new(&context.service, now, slow_after, claim.ttl);
+                io.request = Some(PendingRequest { operation: Operation::Release, timeout });
                 self.registration.begin_cleanup();
             }
             (Action::SendExtend(request), _) => self.send_extend(request, claim),
-            (Action::TimeOutAcquire, _) => io.request.iter_mut().for_each(|(_, timeout)| timeout.time_out_when_slow()),
+            (Action::TimeOutAcquire, _) => {
+                if let Some(request) = &mut io.request {
+                    request.timeout.time_out_when_slow();
+                }
+            }
             (Action::CancelExtensions, _) => io.extensions = None,
             (Action::Watch(what), _) => {
                 io.watch = Watches::default();
@@ -244,7 +286,7 @@ impl Driver {
                 io.old_claim = old.map(|old| {
                     let ticket = context.queues.bypass(&claim.name, claim.mode);
                     let mut old = Keeper::new(context.clone(), Lifecycle::replaced(*old, now), ticket, metrics.clone());
-                    tokio::spawn(async move { old.run(false).await })
+                    tokio::spawn(async move { old.run(Start::Fresh).await })
                 });
             }
             (Action::ReportOutage(outage), _) => context.queues.report_outage(&claim.name, outage),
@@ -252,7 +294,9 @@ impl Driver {
             (Action::BeginCleanup, _) => self.registration.begin_cleanup(),
             (Action::Grant(validity), _) => self.grant(validity, claim),
             (Action::Reply(reply), _) => {
-                io.caller.take().map(|caller| context.reply(caller, outcome_of(reply, context, claim)));
+                if let Some(caller) = io.caller.take() {
+                    context.reply(caller, outcome_of(reply, context, claim));
+                }
             }
             (Action::ExtendLease(validity), Some(held)) => {
                 held.lease.extend(validity);
@@ -261,7 +305,8 @@ impl Driver {
                 }
             }
             (Action::EndLease(reason, outage), Some(held)) => {
-                if held.lease.end(End::Lost(reason)).is_some() {
+                let loss = held.lease.end(End::Lost(reason));
+                if loss.is_some() {
                     ticket.leave(outage);
                 }
             }
@@ -269,7 +314,9 @@ impl Driver {
             (Action::ReportExtension(result), Some(held)) => held.report_extension(context, claim, result),
             (Action::ReportRelease { response, will_retry }, held) => {
                 log_release(context, claim, &response, will_retry);
-                held.iter().for_each(|held| held.report_release(context, response.clone()));
+                if let Some(held) = held {
+                    held.report_release(context, response.clone());
+                }
             }
             (Action::ShedAcquire(error), _) => context.report_shed(metrics, Operation::Acquire, &claim.name, &error),
             (Action::ShedRelease(error), _) => context.report_shed(metrics, Operation::Release, &claim.name, &error),
@@ -281,7 +328,8 @@ impl Driver {
 
     /// An extension has a dedicated task, so that its response still counts after the next one was sent.
     fn send_extend(&mut self, request: ExtendRequest, claim: &Claim) {
-        let (context, metrics) = (Arc::clone(&self.context), self.metrics.clone());
+        let context = Arc::clone(&self.context);
+        let metrics = self.metrics.clone();
         let claim = Claim { ttl: request.ttl, is_last_retry: request.is_last_retry, ..claim.clone() };
         let extensions = self.io.extensions.get_or_insert_default();
         let timeout = if extensions.len() < MAX_LONG_EXTENSIONS { request.timeout } else { Duration::ZERO };
@@ -294,7 +342,8 @@ impl Driver {
         });
     }
 
-    /// The lease does not depend on the result, and the next extension is followed by another attempt.
+    /// Writes the takeover mark again. An error is ignored: the lease does not depend on the mark, and the next
+    /// extension is followed by another attempt.
     fn restore_mark(&mut self, lock: LockName, opened: Mark) {
         let context = Arc::clone(&self.context);
         self.io.extensions.get_or_insert_default().spawn(async move {
@@ -315,8 +364,12 @@ impl Driver {
         ticket.hold(Arc::clone(&lease));
         io.held = Some(HeldLease { lease: Arc::clone(&lease), extension: None, _count: context.keepers.count_hold() });
         let pending = PendingLease::new(lease);
-        if io.caller.take().is_some_and(|caller| context.reply(caller, Ok(Some(pending)))) {
-            let (name, owner, token) = (&claim.name, claim.owner, claim.token.map(FencingToken::as_u64));
+        // Without a caller, dropping `pending` releases the lock.
+        let Some(caller) = io.caller.take() else { return };
+        let was_sent = context.reply(caller, Ok(Some(pending)));
+        if was_sent {
+            let Claim { name, owner, .. } = claim;
+            let token = claim.token.map(FencingToken::as_u64);
             log_event!(DEBUG, "lock.acquired", %name, %owner, token, "lock acquired");
         }
     }

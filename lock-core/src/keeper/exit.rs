@@ -22,10 +22,14 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
-/// The clients that have a dedicated thread, with its runtime.
-static CLIENTS: PerProcess<Mutex<Clients>> = PerProcess::new(|_| Mutex::default());
+/// The clients that have a dedicated thread.
+static CLIENTS: PerProcess<Mutex<Vec<Client>>> = PerProcess::new(|_| Mutex::default());
 
-type Clients = Vec<(Arc<ClientContext>, Handle)>;
+#[derive(Clone)]
+struct Client {
+    context: Arc<ClientContext>,
+    runtime: Handle,
+}
 
 thread_local! {
     static HOOK: Hook = Hook { is_main_thread: thread::current().name() == Some("main"), process: Cell::new(0) };
@@ -49,11 +53,11 @@ pub(super) fn install_hook(process: u32) {
 }
 
 pub(super) fn register(context: Arc<ClientContext>, runtime: Handle) -> Registration {
-    clients().push((Arc::clone(&context), runtime));
+    clients().push(Client { context: Arc::clone(&context), runtime });
     Registration(context)
 }
 
-fn clients() -> MutexGuard<'static, Clients> {
+fn clients() -> MutexGuard<'static, Vec<Client>> {
     lock(CLIENTS.get())
 }
 
@@ -68,7 +72,7 @@ async fn flush(context: Arc<ClientContext>) {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        clients().retain(|(context, _)| !Arc::ptr_eq(context, &self.0));
+        clients().retain(|client| !Arc::ptr_eq(&client.context, &self.0));
     }
 }
 
@@ -78,9 +82,9 @@ impl Drop for Hook {
             return;
         }
         let mut clients = clients().clone();
-        // `close` has had its own deadline.
-        clients.retain(|(context, _)| !context.keepers.is_closing());
-        let flushes = Vec::from_iter(clients.into_iter().map(|(context, runtime)| runtime.spawn(flush(context))));
+        // `close` has already waited for these, with its own deadline.
+        clients.retain(|client| !client.context.keepers.is_closing());
+        let flushes = Vec::from_iter(clients.into_iter().map(|client| client.runtime.spawn(flush(client.context))));
         let clock = Clock::system();
         let deadline = clock.now() + TIMEOUT;
         while clock.now() < deadline && !flushes.iter().all(|flush| flush.is_finished()) {

@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 use std::fmt;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,24 +28,31 @@ pub(crate) struct LocalQueues {
 
 #[derive(Default)]
 struct Queue {
-    writer: Option<(u64, Arc<Lease>)>,
+    writer: Option<Writer>,
+    /// The shared holders, by the numbers of their tickets.
     readers: BTreeMap<u64, Arc<Lease>>,
     waiting: Waiters,
     /// The last error that the front got instead of a response.
     outage: Option<Error>,
 }
 
+/// The exclusive holder.
+struct Writer {
+    ticket: u64,
+    lease: Arc<Lease>,
+}
+
 impl Queue {
     /// Returns the leases that conflict with a claim in this mode.
     fn conflicting(&self, mode: Mode) -> impl Iterator<Item = &Arc<Lease>> {
-        let readers = self.readers.values().take_while(move |_| mode == Mode::Exclusive);
-        self.writer.iter().map(|(_, lease)| lease).chain(readers)
+        let readers = if mode == Mode::Exclusive { self.readers.values() } else { btree_map::Values::default() };
+        self.writer.iter().map(|writer| &writer.lease).chain(readers)
     }
 
     /// Returns the waiters that may send requests. A writer does so while local readers hold the lock, since it has to
     /// block the new readers of other clients.
     fn front(&self) -> impl Iterator<Item = &Waiter> {
-        let head = self.waiting.head.as_ref().filter(|_| self.writer.is_none());
+        let head = if self.writer.is_none() { self.waiting.head.as_ref() } else { None };
         let count = if head.is_some_and(|head| head.mode == Mode::Shared) { FRONT_READERS - 1 } else { 0 };
         let readers = self.waiting.others.values().take(count).take_while(|waiter| waiter.mode == Mode::Shared);
         head.into_iter().chain(readers)
@@ -72,14 +79,15 @@ struct Waiter {
 
 impl Waiters {
     fn push(&mut self, waiter: Waiter) {
-        match self.head {
-            Some(_) => _ = self.others.insert(waiter.ticket, waiter),
-            None => self.head = Some(waiter),
+        if self.head.is_some() {
+            self.others.insert(waiter.ticket, waiter);
+        } else {
+            self.head = Some(waiter);
         }
     }
 
     fn remove(&mut self, ticket: u64) {
-        if self.head.take_if(|head| head.ticket == ticket).is_some() {
+        if self.head.as_ref().is_some_and(|head| head.ticket == ticket) {
             self.head = self.others.pop_first().map(|(_, next)| next);
         } else {
             self.others.remove(&ticket);
@@ -100,6 +108,14 @@ pub(crate) struct Ticket {
     is_in_queue: bool,
     /// Notified when it may be this ticket's turn.
     pub(super) signal: Arc<Signal>,
+}
+
+/// What a waiter reads from its queue.
+#[derive(Default)]
+pub(super) struct Position {
+    pub(super) is_at_front: bool,
+    /// The outage that the front has reported.
+    pub(super) outage: Option<Error>,
 }
 
 impl LocalQueues {
@@ -152,19 +168,22 @@ impl LocalQueues {
     pub(crate) fn describe_holder(&self, name: &LockName, mode: Mode) -> &'static str {
         let names = lock(&self.by_name);
         let leases = names.get(name).into_iter().flat_map(|queue| queue.conflicting(mode));
-        let mut leases = leases.map(|lease| (lease.state(), lease.mode()));
-        match (leases.find(|(state, _)| *state != LeaseState::Lost), mode) {
-            (None, Mode::Exclusive) => "another client holds it",
-            (None, Mode::Shared) => "a writer holds it or is waiting for it",
-            (Some((LeaseState::Released, _)), _) => "this client has not finished releasing it",
-            (Some((_, Mode::Exclusive)), _) => "this or another task of the client holds it; locks are not re-entrant",
-            (Some((_, Mode::Shared)), _) => "this client holds it in shared mode, which cannot be upgraded",
+        let local_holder =
+            leases.map(|lease| (lease.state(), lease.mode())).find(|(state, _)| *state != LeaseState::Lost);
+        match local_holder {
+            None if mode == Mode::Exclusive => "another client holds it",
+            None => "a writer holds it or is waiting for it",
+            Some((LeaseState::Released, _)) => "this client has not finished releasing it",
+            Some((_, Mode::Exclusive)) => "this or another task of the client holds it; locks are not re-entrant",
+            Some((_, Mode::Shared)) => "this client holds it in shared mode, which cannot be upgraded",
         }
     }
 
     /// Makes this client's holders of a name check with the service that they still hold it.
     pub(crate) fn verify(&self, name: &LockName) {
-        for lease in lock(&self.by_name).get(name).into_iter().flat_map(|queue| queue.conflicting(Mode::Exclusive)) {
+        let names = lock(&self.by_name);
+        let Some(queue) = names.get(name) else { return };
+        for lease in queue.conflicting(Mode::Exclusive) {
             lease.commands.send(Command::Verify);
         }
     }
@@ -173,14 +192,14 @@ impl LocalQueues {
 impl Ticket {
     /// Returns whether this ticket's claim may send requests.
     pub(crate) fn is_at_front(&self) -> bool {
-        self.position().0
+        self.position().is_at_front
     }
 
-    /// Returns [`is_at_front`](Self::is_at_front), and the outage that the front has reported.
-    pub(super) fn position(&self) -> (bool, Option<Error>) {
+    pub(super) fn position(&self) -> Position {
         let names = lock(&self.queues.by_name);
-        let Some(queue) = names.get(&self.name) else { return (false, None) };
-        (queue.front().any(|waiter| waiter.ticket == self.number), queue.outage.clone())
+        let Some(queue) = names.get(&self.name) else { return Position::default() };
+        let is_at_front = queue.front().any(|waiter| waiter.ticket == self.number);
+        Position { is_at_front, outage: queue.outage.clone() }
     }
 
     /// Waits until [`is_at_front`](Self::is_at_front), for a ticket that no keeper uses.
@@ -198,7 +217,7 @@ impl Ticket {
         queue.waiting.remove(self.number);
         queue.outage = None;
         match self.mode {
-            Mode::Exclusive => queue.writer = Some((self.number, lease)),
+            Mode::Exclusive => queue.writer = Some(Writer { ticket: self.number, lease }),
             Mode::Shared => {
                 queue.readers.insert(self.number, lease);
                 queue.wake_front();
@@ -210,19 +229,22 @@ impl Ticket {
     pub(crate) fn lease(&self) -> Option<Arc<Lease>> {
         let names = lock(&self.queues.by_name);
         let queue = names.get(&self.name)?;
-        let writer = queue.writer.as_ref().filter(|(ticket, _)| *ticket == self.number);
-        writer.map(|(_, lease)| lease).or_else(|| queue.readers.get(&self.number)).cloned()
+        match &queue.writer {
+            Some(writer) if writer.ticket == self.number => Some(Arc::clone(&writer.lease)),
+            _ => queue.readers.get(&self.number).cloned(),
+        }
     }
 
     /// Lets the next waiter send requests. A holder also passes on the `outage` in which its last request has failed.
     pub(super) fn leave(&mut self, outage: Option<Error>) {
-        if !std::mem::take(&mut self.is_in_queue) {
+        if !self.is_in_queue {
             return;
         }
+        self.is_in_queue = false;
         let mut names = lock(&self.queues.by_name);
         let Some(queue) = names.get_mut(&self.name) else { return };
         queue.waiting.remove(self.number);
-        let was_writer = queue.writer.take_if(|(ticket, _)| *ticket == self.number).is_some();
+        let was_writer = queue.writer.take_if(|writer| writer.ticket == self.number).is_some();
         let was_holder = was_writer || queue.readers.remove(&self.number).is_some();
         if queue.waiting.head.is_some() {
             if was_holder && outage.is_some() {
@@ -253,7 +275,8 @@ mod tests {
 
     #[test]
     fn the_queue_moves_on_when_its_head_leaves() {
-        let (queues, name) = (Arc::<LocalQueues>::default(), LockName::new("a").unwrap());
+        let queues = Arc::<LocalQueues>::default();
+        let name = LockName::new("a").unwrap();
         let [first, second, third] = std::array::from_fn(|_| queues.join(&name, Mode::Exclusive));
         assert_eq!([&first, &second, &third].map(Ticket::is_at_front), [true, false, false]);
         drop(second);
@@ -266,11 +289,13 @@ mod tests {
 
     #[test]
     fn an_outage_is_visible_to_later_waiters_until_it_is_cleared() {
-        let (queues, name) = (Arc::<LocalQueues>::default(), LockName::new("a").unwrap());
-        let (_first, second) = (queues.join(&name, Mode::Exclusive), queues.join(&name, Mode::Exclusive));
+        let queues = Arc::<LocalQueues>::default();
+        let name = LockName::new("a").unwrap();
+        let _first = queues.join(&name, Mode::Exclusive);
+        let second = queues.join(&name, Mode::Exclusive);
         queues.report_outage(&name, Some(Error::unsupported("fly")));
-        assert!(second.position().1.is_some());
+        assert!(second.position().outage.is_some());
         queues.report_outage(&name, None);
-        assert!(second.position().1.is_none());
+        assert!(second.position().outage.is_none());
     }
 }

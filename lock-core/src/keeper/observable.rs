@@ -6,7 +6,7 @@ use tokio::task::coop::cooperative;
 
 use crate::util::lock;
 
-/// Like tokio's `watch`, which wakes its receivers in a random order that the simulation cannot seed.
+/// Replaces tokio's `watch`, which wakes its receivers in a random order that the simulation cannot seed.
 #[derive(Debug, Default)]
 pub(crate) struct Observable<T> {
     value: Mutex<T>,
@@ -16,7 +16,8 @@ pub(crate) struct Observable<T> {
 impl<T> Observable<T> {
     /// Changes the value, and wakes the waiting tasks if `change` returns `true`.
     pub(crate) fn update(&self, change: impl FnOnce(&mut T) -> bool) {
-        if change(&mut lock(&self.value)) {
+        let should_notify = change(&mut lock(&self.value));
+        if should_notify {
             self.changed.notify_waiters();
         }
     }

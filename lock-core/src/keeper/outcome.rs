@@ -18,9 +18,13 @@ pub(super) fn outcome_of(reply: Reply, context: &ClientContext, Claim { name, mo
         Reply::Contended => return Ok(None),
         Reply::Closed => return Err(Error::new(ErrorKind::Closed, format!("lock {name:?}: the client was closed"))),
         Reply::Failed(error) => error.in_context(format_args!("lock {name:?}")),
-        Reply::TimedOut(outage) => outage
-            .unwrap_or_else(|| Error::new(ErrorKind::Timeout, context.queues.describe_holder(name, *mode)))
-            .in_context(format_args!("lock {name:?} not granted in time")),
+        Reply::TimedOut(outage) => {
+            let cause = match outage {
+                Some(outage) => outage,
+                None => Error::new(ErrorKind::Timeout, context.queues.describe_holder(name, *mode)),
+            };
+            cause.in_context(format_args!("lock {name:?} not granted in time"))
+        }
     };
     match error.kind() {
         ErrorKind::Closed => {}
@@ -32,6 +36,7 @@ pub(super) fn outcome_of(reply: Reply, context: &ClientContext, Claim { name, mo
     Err(error)
 }
 
+/// Awaits a backend call, and records its result in the metrics and the log.
 pub(super) async fn record<T>(
     context: &ClientContext,
     metrics: &Metrics,
@@ -41,7 +46,10 @@ pub(super) async fn record<T>(
     let request = metrics.begin_request(operation);
     let response = call.await;
     request.finish(&response);
-    response.inspect(|_| context.log.request_succeeded())
+    if response.is_ok() {
+        context.log.request_succeeded();
+    }
+    response
 }
 
 pub(super) fn log_waiting(context: &ClientContext, Claim { name, mode, .. }: &Claim) {
@@ -74,16 +82,18 @@ impl HeldLease {
     pub(super) fn report_extension(&mut self, context: &ClientContext, claim: &Claim, result: Option<Result<()>>) {
         let Claim { name, owner, .. } = claim;
         let loss = self.lease.loss();
-        // A release, `max_hold` or `close` may end the lease first, which says nothing about the extension.
+        // If a release, `max_hold` or `close` has ended the lease first, the extension is not counted.
         if result.is_some() || matches!(loss, Some(LossReason::Gone | LossReason::Expired)) {
-            self.lease.metrics.count_extension(matches!((&result, loss), (Some(Ok(())), None)), loss);
+            let has_succeeded = matches!(result, Some(Ok(()))) && loss.is_none();
+            self.lease.metrics.count_extension(has_succeeded, loss);
         }
         let result = match result {
             Some(Ok(())) if loss.is_none() => Ok(()),
             Some(Err(error)) => {
                 let error = context.service.with_server(error);
                 context.log.extension_failed(claim, &error);
-                if self.lease.record_failed_extension(error.clone()) {
+                let is_newly_at_risk = self.lease.record_failed_extension(error.clone());
+                if is_newly_at_risk {
                     log_event!(WARN, "lock.at_risk", %name, %owner, %error, "lock at risk");
                 }
                 Err(error.in_context(format_args!("extension of lock {name:?}")))
@@ -99,7 +109,9 @@ impl HeldLease {
         let result =
             response.map_err(|error| error.in_context(format_args!("release of lock {:?}", self.lease.name())));
         self.lease.record_release(&result);
-        self.lease.commands.take_releases().for_each(|holder| _ = context.reply(holder, result.clone()));
+        for holder in self.lease.commands.take_releases() {
+            context.reply(holder, result.clone());
+        }
     }
 }
 

@@ -11,13 +11,11 @@ use crate::lease::Signal;
 use crate::util::lock;
 use crate::{BootTime, LockName};
 
-type Keepers = HashMap<u64, (LockName, Arc<Signal>)>;
-
 #[derive(Default)]
 pub(crate) struct Registry {
     is_closing: AtomicBool,
     /// By the numbers of their tickets.
-    running: Mutex<Keepers>,
+    running: Mutex<HashMap<u64, RunningKeeper>>,
     emptied: Notify,
     /// How many keepers have only a release left to do.
     cleanups: AtomicUsize,
@@ -25,6 +23,11 @@ pub(crate) struct Registry {
     holds: AtomicUsize,
     first_hold: Notify,
     unreleased: Mutex<Unreleased>,
+}
+
+struct RunningKeeper {
+    name: LockName,
+    signal: Arc<Signal>,
 }
 
 /// The grants that could not be released.
@@ -47,7 +50,8 @@ pub(super) struct HoldCount(Arc<Registry>);
 
 impl Registry {
     pub(super) fn register(self: &Arc<Self>, ticket: &Ticket) -> Registration {
-        lock(&self.running).insert(ticket.number, (ticket.name.clone(), Arc::clone(&ticket.signal)));
+        let keeper = RunningKeeper { name: ticket.name.clone(), signal: Arc::clone(&ticket.signal) };
+        lock(&self.running).insert(ticket.number, keeper);
         if self.is_closing() {
             // The client may have been closed before the signal was registered.
             ticket.signal.notify();
@@ -68,7 +72,7 @@ impl Registry {
     pub(super) fn wake_all(&self) {
         // In the order of their tickets, since that of the map is random and cannot be seeded.
         let signals =
-            BTreeMap::from_iter(lock(&self.running).iter().map(|(ticket, (_, signal))| (*ticket, signal.clone())));
+            BTreeMap::from_iter(lock(&self.running).iter().map(|(ticket, keeper)| (*ticket, keeper.signal.clone())));
         signals.values().for_each(|signal| signal.notify());
     }
 
@@ -108,7 +112,9 @@ impl Registry {
         let running = lock(&self.running);
         let unreleased = lock(&self.unreleased);
         let unexpired = unreleased.expires_by.iter().filter(|(_, until)| **until > now).map(|(name, _)| name);
-        running.values().map(|(name, _)| name).chain(unexpired).cloned().collect::<BTreeSet<_>>().into_iter().collect()
+        let names = running.values().map(|keeper| &keeper.name).chain(unexpired);
+        let distinct: BTreeSet<LockName> = names.cloned().collect();
+        Vec::from_iter(distinct)
     }
 
     pub(super) fn record_unreleased(&self, name: &LockName, until: BootTime, now: BootTime) {
@@ -124,7 +130,8 @@ impl Registry {
 
 impl Registration {
     pub(super) fn begin_cleanup(&mut self) {
-        if !std::mem::replace(&mut self.is_cleaning_up, true) {
+        if !self.is_cleaning_up {
+            self.is_cleaning_up = true;
             self.registry.cleanups.fetch_add(1, Ordering::Relaxed);
         }
     }

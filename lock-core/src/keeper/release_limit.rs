@@ -27,10 +27,13 @@ pub(super) struct ReleasePermit<'a>(&'a ReleaseLimit);
 impl ReleaseLimit {
     pub(super) async fn acquire(&self) -> ReleasePermit<'_> {
         let mut allowance = self.allowance.lock().await;
-        while let in_flight @ LIMIT.. = self.in_flight.load(Ordering::Relaxed)
-            && *allowance == 0
-        {
-            if timeout(STALL, self.completed.notified()).await.is_err() {
+        loop {
+            let in_flight = self.in_flight.load(Ordering::Relaxed);
+            if in_flight < LIMIT || *allowance > 0 {
+                break;
+            }
+            let has_stalled = timeout(STALL, self.completed.notified()).await.is_err();
+            if has_stalled {
                 *allowance = in_flight;
             }
         }

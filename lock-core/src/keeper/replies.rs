@@ -19,20 +19,27 @@ impl Replies {
     /// Sends `value` once the tasks that are ready now have run. It is dropped if the receiver has gone by then.
     pub(crate) fn send_later<T: Send + 'static>(&self, sender: oneshot::Sender<T>, value: T) {
         let mut current = lock(&self.0);
-        let batch = current.upgrade().unwrap_or_else(|| {
-            let batch = Arc::new(Batch::default());
-            *current = Arc::downgrade(&batch);
-            let owned = Arc::clone(&batch);
-            tokio::spawn(async move { drop(owned) });
-            batch
-        });
+        let batch = match current.upgrade() {
+            Some(batch) => batch,
+            None => {
+                let batch = Arc::new(Batch::default());
+                *current = Arc::downgrade(&batch);
+                // The new task runs after the ready ones, and sends the batch by dropping it.
+                let owned = Arc::clone(&batch);
+                tokio::spawn(async move { drop(owned) });
+                batch
+            }
+        };
         lock(&batch.0).push(Box::new(|| drop(sender.send(value))));
     }
 }
 
 impl Drop for Batch {
     fn drop(&mut self) {
-        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).drain(..).for_each(|send| send());
+        let sends = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
+        for send in sends.drain(..) {
+            send();
+        }
     }
 }
 

@@ -16,7 +16,7 @@ pub(crate) struct Service {
     pub(crate) backend: Arc<dyn Backend>,
     clock: Clock,
     pub(crate) timeouts: Timeouts,
-    /// Only the first and the last one wake the watches.
+    /// The number of slow calls. Only a change from or to zero wakes the watches.
     slow_calls: Arc<Observable<usize>>,
     /// The earliest time at which [`admin_call`](Self::admin_call) may interrupt the watches again.
     next_interruption: Mutex<BootTime>,
@@ -124,7 +124,7 @@ impl Service {
         SlowCall(Arc::clone(&self.slow_calls))
     }
 
-    /// Runs a watch, and returns `true` if it has returned. It is dropped as soon as a call is slow.
+    /// Runs a watch, and returns `true` if it completes. If a call becomes slow first, the watch is dropped.
     pub(super) async fn watch(&self, watch: impl Future<Output = ()>) -> bool {
         tokio::select! {
             biased;
@@ -150,6 +150,13 @@ pub(super) struct CallTimeout {
     slow: Option<SlowCall>,
 }
 
+/// The result of [`CallTimeout::check`].
+pub(super) enum CallStatus {
+    Unchanged,
+    BecameSlow,
+    TimedOut(Error),
+}
+
 impl CallTimeout {
     pub(super) fn new(service: &Service, now: BootTime, slow_after: Duration, ttl: Duration) -> Self {
         let progress = Progress::new(&service.clock, now);
@@ -162,21 +169,22 @@ impl CallTimeout {
     }
 
     pub(super) fn next_check(&self) -> BootTime {
-        self.started_at + if self.slow.is_none() { self.slow_after } else { self.limit }
+        let delay = if self.slow.is_none() { self.slow_after } else { self.limit };
+        self.started_at + delay
     }
 
-    /// Fails if the call has timed out. Otherwise it returns whether the call has just become slow.
-    pub(super) fn check(&mut self, service: &Service) -> Result<bool> {
+    /// Applies the backend's progress, and returns whether the call has timed out or has just become slow.
+    pub(super) fn check(&mut self, service: &Service) -> CallStatus {
         self.started_at = self.progress.last().min(self.last_restart).max(self.started_at);
         let elapsed = service.clock.now().since(self.started_at);
         if elapsed >= self.limit {
-            return Err(service.timed_out(self.limit));
+            return CallStatus::TimedOut(service.timed_out(self.limit));
         }
-        let has_become_slow = self.slow.is_none() && elapsed >= self.slow_after;
-        if has_become_slow {
+        if self.slow.is_none() && elapsed >= self.slow_after {
             self.slow = Some(service.slow_call());
+            return CallStatus::BecameSlow;
         }
-        Ok(has_become_slow)
+        CallStatus::Unchanged
     }
 
     pub(super) fn time_out_when_slow(&mut self) {

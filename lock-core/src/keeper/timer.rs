@@ -27,7 +27,7 @@ impl Timer {
         Self { clock: clock.clone(), sleep: None, set_to: NEVER }
     }
 
-    /// Resolves at `moment` or earlier: check the clock.
+    /// Resolves at `moment` or earlier, so the caller has to check the clock.
     pub(crate) async fn at(&mut self, moment: BootTime) {
         poll_fn(|cx| self.poll(cx, moment)).await;
     }

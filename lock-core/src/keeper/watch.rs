@@ -37,8 +37,11 @@ impl Watches<Option<OwnedSemaphorePermit>> {
                 pacer.wait_to_watch(service).await;
                 let watch = service.backend.watch(&claim, Watching::Grant);
                 if service.backend.has_independent_watches() {
-                    break watch.await;
-                } else if service.watch(watch).await {
+                    watch.await;
+                    break;
+                }
+                let has_returned = service.watch(watch).await;
+                if has_returned {
                     break;
                 }
             }
@@ -60,22 +63,27 @@ impl<H: Send + 'static> Watches<H> {
                     Target::Claim(claim, what) => service.backend.watch(claim, *what),
                     Target::Holder(name, seen) => service.backend.watch_holder(name, seen.as_ref()),
                 };
-                if service.watch(watch).await {
+                let has_returned = service.watch(watch).await;
+                if has_returned {
                     return hint;
                 }
             }
         });
     }
 
-    /// Waits for a hint, or returns `None` when `poll` says that it is time to poll anyway.
+    /// Waits for a hint, or returns `None` if `poll` completes first.
     pub(crate) async fn hint_or_poll(&mut self, poll: impl Future<Output = ()>) -> Option<H> {
         let mut poll = pin!(poll);
         poll_fn(|cx| if poll.as_mut().poll(cx).is_ready() { Ready(None) } else { self.poll_hint(cx).map(Some) }).await
     }
 
     pub(super) fn poll_hint(&mut self, cx: &mut Context<'_>) -> Poll<H> {
-        let joined = self.0.as_mut().map(|tasks| tasks.poll_join_next(cx));
-        if let Some(Ready(Some(Ok(hint)))) = joined { Ready(hint) } else { Poll::Pending }
+        let Some(tasks) = &mut self.0 else { return Poll::Pending };
+        match tasks.poll_join_next(cx) {
+            Ready(Some(Ok(hint))) => Ready(hint),
+            // A watch that has panicked gives no hint.
+            Ready(Some(Err(_)) | None) | Poll::Pending => Poll::Pending,
+        }
     }
 
     pub(crate) fn try_hint(&mut self) -> Option<H> {

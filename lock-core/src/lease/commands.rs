@@ -40,24 +40,31 @@ impl Commands {
         Self { signal: Arc::clone(signal), queue: Mutex::new(Some(VecDeque::new())) }
     }
 
-    /// Adds a command and wakes the keeper. If that has ended, the command is dropped.
+    /// Adds a command and wakes the keeper. If the keeper has ended, the command is dropped.
     pub(crate) fn send(&self, command: Command) {
         self.push(command);
         self.signal.notify();
     }
 
-    /// Adds a command without waking the keeper. Returns `false` if that has ended.
+    /// Adds a command without waking the keeper. Returns `false` if the keeper has ended.
     pub(crate) fn push(&self, command: Command) -> bool {
-        lock(&self.queue).as_mut().map(|queue| queue.push_back(command)).is_some()
+        let mut queue = lock(&self.queue);
+        let Some(queue) = queue.as_mut() else {
+            drop(command);
+            return false;
+        };
+        queue.push_back(command);
+        true
     }
 
     /// Returns the oldest command. It first drops extensions that were cancelled.
     pub(crate) fn peek(&self) -> Option<CommandKind> {
         let mut queue = lock(&self.queue);
+        let queue = queue.as_mut()?;
         loop {
-            match queue.as_ref()?.front()? {
+            match queue.front()? {
                 Command::Extend { ttl, reply } if !reply.is_closed() => return Some(CommandKind::Extend(*ttl)),
-                Command::Extend { .. } => drop(queue.as_mut()?.pop_front()),
+                Command::Extend { .. } => drop(queue.pop_front()),
                 Command::Release { .. } => return Some(CommandKind::Release),
                 Command::Verify => return Some(CommandKind::Verify),
                 Command::SetOptions { options, .. } => return Some(CommandKind::SetOptions(*options)),

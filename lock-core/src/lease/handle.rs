@@ -118,12 +118,13 @@ impl Lease {
     pub async fn deadline_moved(&self, known: BootTime) {
         self.wait_for(|| {
             let progress = lock(&self.progress);
-            (progress.deadline != known || progress.end.is_some()).then_some(())
+            let has_moved = progress.deadline != known || progress.end.is_some();
+            if has_moved { Some(()) } else { None }
         })
         .await;
     }
 
-    /// Why the lease was lost, if it was.
+    /// Returns why the lease was lost, if it was.
     pub(crate) fn loss(&self) -> Option<LossReason> {
         if self.process.is_current() {
             lock(&self.progress).loss(self.clock.now())
@@ -146,7 +147,7 @@ impl Lease {
     }
 }
 
-/// What the keeper and the guard change.
+/// The methods for the keeper and the guard.
 impl Lease {
     /// Creates the lease of a `claim` that has been granted. Its changes wake the keeper through `signal`.
     pub(crate) fn new(
@@ -201,15 +202,18 @@ impl Lease {
     pub(crate) fn record_failed_extension(&self, error: Error) -> bool {
         let mut progress = lock(&self.progress);
         progress.last_failure = Some(error);
-        progress.state(self.clock.now()) == LeaseState::AtRisk
-            && !std::mem::replace(&mut progress.was_risk_logged, true)
+        if progress.state(self.clock.now()) != LeaseState::AtRisk || progress.was_risk_logged {
+            return false;
+        }
+        progress.was_risk_logged = true;
+        true
     }
 
     /// Records that the application has the guard. Returns `false` if the lease was lost before that.
     pub(crate) fn record_received(&self) -> bool {
         let mut progress = lock(&self.progress);
         progress.was_received = progress.loss(self.clock.now()).is_none();
-        progress.hold = progress.was_received.then(|| self.metrics.begin_hold());
+        progress.hold = if progress.was_received { Some(self.metrics.begin_hold()) } else { None };
         progress.was_received
     }
 
@@ -235,7 +239,10 @@ impl Lease {
             // After the deadline the lease is lost, whatever ends it now: another thread may have seen that.
             let end = progress.loss(self.clock.now()).map_or(end, End::Lost);
             progress.end = Some(end);
-            if let (Some(_hold), End::Lost(reason)) = (progress.hold.take(), end) {
+            let hold = progress.hold.take();
+            if hold.is_some()
+                && let End::Lost(reason) = end
+            {
                 self.metrics.count_loss(reason);
             }
             end.loss()
@@ -260,8 +267,14 @@ impl Lease {
 
     /// Returns the error for a call on a lease that has ended.
     pub(crate) fn ended_error(&self) -> Error {
-        let loss = self.loss().or_else(|| self.was_gone_at_release().then_some(LossReason::Gone));
-        let why = loss.map_or_else(|| "it was released".to_owned(), |reason| reason.to_string());
+        let loss = match self.loss() {
+            None if self.was_gone_at_release() => Some(LossReason::Gone),
+            loss => loss,
+        };
+        let why = match loss {
+            Some(reason) => reason.to_string(),
+            None => "it was released".to_owned(),
+        };
         let error = Error::new(ErrorKind::Lost, format!("lock {:?} is no longer held: {why}", self.name));
         match (loss, self.last_failure()) {
             (Some(LossReason::Expired | LossReason::Gone), Some(failure)) => {
@@ -275,11 +288,12 @@ impl Lease {
     pub(crate) fn record_release(&self, release: &Result<Release>) {
         let mut progress = lock(&self.progress);
         let is_first = progress.release.replace(release.clone()).is_none();
-        if !(is_first && progress.was_received && progress.end == Some(End::Released)) {
+        let was_released_by_holder = progress.was_received && progress.end == Some(End::Released);
+        if !is_first || !was_released_by_holder {
             return;
         }
         self.metrics.count_release(release);
-        // No grant is also what a retry may find, or a request that arrives after the deadline.
+        // A retry, or a request that arrives after the deadline, may also find no grant. That is not a loss.
         if matches!(release, Ok(Release::NotHeld)) && self.clock.now() < progress.deadline {
             progress.was_gone = true;
             drop(progress);

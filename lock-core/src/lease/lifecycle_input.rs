@@ -14,7 +14,7 @@ pub(crate) enum LeaseStatus {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum CommandKind {
-    /// With the TTL.
+    /// Requests an extension with this TTL.
     Extend(Duration),
     Verify,
     /// Replaces the options, whose times count from now.

@@ -40,7 +40,7 @@ impl Future for Lost {
     type Output = LossReason;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<LossReason> {
-        // Even if the keeper has not been polled yet, the clock may already say so.
+        // The deadline may have passed even if the keeper has not been polled yet.
         match self.lease.loss() {
             Some(reason) => Poll::Ready(reason),
             None => self.waiting.as_mut().poll(cx),

@@ -1,4 +1,4 @@
-//! What a holder and its keeper both have of one grant.
+//! The lease: the state of one grant, which the holder and its keeper share.
 
 mod commands;
 mod handle;

@@ -86,11 +86,14 @@ impl Progress {
     }
 
     pub(super) fn state(&self, now: BootTime) -> LeaseState {
-        match self.end {
-            _ if self.loss(now).is_some() => LeaseState::Lost,
-            Some(_) => LeaseState::Released,
-            None if self.last_failure.is_some() && self.deadline.since(now) < self.ttl / 2 => LeaseState::AtRisk,
-            None => LeaseState::Held,
+        if self.loss(now).is_some() {
+            LeaseState::Lost
+        } else if self.end.is_some() {
+            LeaseState::Released
+        } else if self.last_failure.is_some() && self.deadline.since(now) < self.ttl / 2 {
+            LeaseState::AtRisk
+        } else {
+            LeaseState::Held
         }
     }
 }

@@ -90,7 +90,9 @@ impl Acquisition {
     }
 
     fn decide(&mut self, step: &mut Step<'_>, event: Event) -> Flow {
-        self.has_caller &= !step.at.is_caller_gone;
+        if step.at.is_caller_gone {
+            self.has_caller = false;
+        }
         self.next_log = self.next_log.min(step.at.now + LOG_INTERVAL);
         match (&mut self.state, event) {
             (&mut State::Acquiring { sent_at, .. }, Event::AcquireResponse(response)) => {
@@ -125,7 +127,8 @@ impl Acquisition {
             self.state = State::Replacing;
             return Continue(());
         }
-        self.send_if_at_front(step, false)
+        let has_waited = false;
+        self.send_if_at_front(step, has_waited)
     }
 
     /// Even the shortest wait sends one request if no other waiter is ahead, and the request is admitted.
@@ -141,7 +144,10 @@ impl Acquisition {
         }
         if has_waited && matches!(self.last_response, LastResponse::None) {
             // The wait may be almost over. If it ends during the first request, the previous waiter's response counts.
-            self.last_response = step.at.queue_outage.clone().map_or(LastResponse::Contended, LastResponse::Failed);
+            self.last_response = match &step.at.queue_outage {
+                Some(outage) => LastResponse::Failed(outage.clone()),
+                None => LastResponse::Contended,
+            };
         }
         match self.request_admission(step, has_waited) {
             Admission::Granted => {}
@@ -200,7 +206,9 @@ impl Acquisition {
 
     /// Returns when the request will be overdue.
     fn begin_delay(&mut self, step: &mut Step<'_>) -> BootTime {
-        self.options.finishes_first_attempt &= self.is_single(step);
+        if !self.is_single(step) {
+            self.options.finishes_first_attempt = false;
+        }
         if self.is_retry {
             // A watch sends requests too.
             step.act(Action::Watch(None));
@@ -209,8 +217,10 @@ impl Acquisition {
             // A response to another call does not show that this lock is held.
             self.last_response = LastResponse::None;
         }
+        if self.is_single(step) {
+            return step.at.now + step.at.settings.op_timeout;
+        }
         match self.last_response {
-            _ if self.is_single(step) => step.at.now + step.at.settings.op_timeout,
             LastResponse::Contended => step.at.now + step.at.settings.overdue,
             LastResponse::None | LastResponse::Failed(_) => step.at.now,
         }
@@ -260,7 +270,7 @@ impl Acquisition {
                     return self.reply(step, Reply::Failed(error));
                 }
                 step.act(Action::LogRetry(error.clone().in_context(format_args!("lock {:?}", step.remote.claim.name))));
-                self.awaits_old_claim = step.at.settings.has_partial_grants && replace_claim(step);
+                self.awaits_old_claim = if step.at.settings.has_partial_grants { replace_claim(step) } else { false };
                 self.retry_after(step, &error)
             }
         }
@@ -319,12 +329,14 @@ impl Acquisition {
     }
 
     fn reply(&mut self, step: &mut Step<'_>, reply: Reply) -> Flow {
-        if std::mem::take(&mut self.has_caller) {
+        let had_caller = std::mem::take(&mut self.has_caller);
+        if had_caller {
             step.act(Action::Reply(reply));
         }
         Break(None)
     }
 
+    /// Returns the error for a wait that ends now, or `None` if the last response has shown the lock to be held.
     fn outage(&self, step: &Step<'_>) -> Option<Error> {
         match &self.last_response {
             LastResponse::None => Some((step.at.no_response)()),
@@ -333,8 +345,14 @@ impl Acquisition {
         }
     }
 
+    /// Like [`outage`](Self::outage), for a claim behind another waiter. Its own requests count only if they have left
+    /// something to release.
     fn outage_in_queue(&self, step: &Step<'_>) -> Option<Error> {
-        step.at.queue_outage.clone().or_else(|| self.outage(step).filter(|_| step.remote.needs_release()))
+        if let Some(outage) = &step.at.queue_outage {
+            return Some(outage.clone());
+        }
+        let own_outage = self.outage(step);
+        if step.remote.needs_release() { own_outage } else { None }
     }
 
     pub(super) fn next_deadline(&self) -> BootTime {

@@ -59,7 +59,8 @@ impl GrantWatch {
     /// Replaces a watch that has returned or is outdated. It is called between extensions.
     pub(super) fn renew(&mut self, step: &mut Step<'_>, ttl: Duration, is_failing: bool) {
         if let State::Running { place, is_in_outage } = &mut self.state {
-            let has_recovered = std::mem::replace(is_in_outage, is_failing) && !is_failing;
+            let has_recovered = *is_in_outage && !is_failing;
+            *is_in_outage = is_failing;
             if has_recovered || *place != step.remote.claim.place {
                 self.start(step, is_failing);
             }

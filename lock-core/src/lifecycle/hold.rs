@@ -44,6 +44,14 @@ enum State {
     },
 }
 
+/// Why an extension request is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Extend,
+    /// It checks that the grant exists, and does not move the deadline.
+    Verify,
+}
+
 impl Hold {
     pub(super) fn start(step: &mut Step<'_>, options: HoldOptions, validity: Validity) -> Self {
         let mut hold = Self {
@@ -97,17 +105,18 @@ impl Hold {
         }
     }
 
+    /// Starts the first of these that is due: the scheduled extension, a command, the watch, or the check of a hint.
     fn start_due_work(&mut self, step: &mut Step<'_>) {
         self.watch.renew(step, self.validity.ttl, self.is_failing);
         match step.at.command {
-            _ if step.at.now >= self.extend_at => self.send(step, step.remote.claim.ttl, true),
+            _ if step.at.now >= self.extend_at => self.send(step, step.remote.claim.ttl, Purpose::Extend),
             Some(CommandKind::Extend(_)) if step.at.lease != LeaseStatus::Active => {
                 step.act(Action::TakeCommand);
                 step.act(Action::ReportExtension(None));
             }
             Some(CommandKind::Extend(ttl)) => {
                 step.act(Action::TakeCommand);
-                self.send(step, ttl, true);
+                self.send(step, ttl, Purpose::Extend);
             }
             Some(CommandKind::Verify) => {
                 step.act(Action::TakeCommand);
@@ -129,12 +138,17 @@ impl Hold {
 
     /// Checks that the grant still exists. Without `auto_extend`, this does not prolong the lease.
     fn verify(&mut self, step: &mut Step<'_>) {
-        let remaining = self.validity.deadline.since(step.at.now).max(step.at.settings.capabilities.ttl_min);
-        self.send(step, if self.auto_extend { step.remote.claim.ttl } else { remaining }, self.auto_extend);
+        if self.auto_extend {
+            self.send(step, step.remote.claim.ttl, Purpose::Extend);
+        } else {
+            let remaining = self.validity.deadline.since(step.at.now).max(step.at.settings.capabilities.ttl_min);
+            self.send(step, remaining, Purpose::Verify);
+        }
     }
 
     /// Sends an extension, and waits for only a part of the TTL, so that there is time for a retry.
-    fn send(&mut self, step: &mut Step<'_>, ttl: Duration, moves_deadline: bool) {
+    fn send(&mut self, step: &mut Step<'_>, ttl: Duration, purpose: Purpose) {
+        let moves_deadline = purpose == Purpose::Extend;
         let is_last_retry = step.at.now >= self.last_retry(step);
         let request = ExtendRequest { sent_at: step.at.now, ttl, timeout: ttl / 2, is_last_retry, moves_deadline };
         let timeout = step.at.settings.op_timeout.min(self.validity.ttl / 4).max(min_interval(step));
@@ -160,7 +174,8 @@ impl Hold {
                     self.schedule_extension(step, NEXT_EXTENSION);
                     step.act(Action::ExtendLease(self.validity));
                 }
-                if self.finish(step, request, Some(Ok(()))) {
+                let result_counts = self.finish(step, request, Some(Ok(())));
+                if result_counts {
                     step.remote.claim.ttl = request.ttl;
                 }
             }
@@ -177,7 +192,8 @@ impl Hold {
         // A requested delay must leave time for a retry before the lease expires.
         let delay = error.retry_delay(backoff).clamp(min_interval(step), backoff.max(remaining / 4 * 3));
         let retry_at = self.retry_by(step, request).min(now + delay);
-        if self.finish(step, request, Some(Err(error))) {
+        let result_counts = self.finish(step, request, Some(Err(error)));
+        if result_counts {
             self.is_failing = true;
             if self.auto_extend {
                 self.extend_at = if self.extend_at > now { self.extend_at.min(retry_at) } else { retry_at };
@@ -204,7 +220,8 @@ impl Hold {
         }
         let is_outage = self.is_failing && reason == LossReason::Expired;
         if matches!(step.at.lease, LeaseStatus::Active | LeaseStatus::Lost) {
-            step.act(Action::EndLease(reason, is_outage.then(step.at.no_response)));
+            let outage = if is_outage { Some((step.at.no_response)()) } else { None };
+            step.act(Action::EndLease(reason, outage));
         }
         if let State::Extending { request, .. } = self.state {
             self.finish(step, request, None);
@@ -212,8 +229,8 @@ impl Hold {
         step.act(Action::Watch(None));
         step.act(Action::BeginCleanup);
         let may_block = step.at.settings.capabilities.extension_may_block;
-        self.state =
-            State::Draining { until: if may_block { step.at.now } else { step.at.now + step.at.settings.overdue } };
+        let until = if may_block { step.at.now } else { step.at.now + step.at.settings.overdue };
+        self.state = State::Draining { until };
     }
 
     /// Schedules an extension after this `share` of the time that leaves two thirds of the TTL for retries.
@@ -226,7 +243,8 @@ impl Hold {
         }
     }
 
-    /// An outage of half the TTL has ended by this time, and its requests may never get a response.
+    /// Returns the time of the last retry. An outage of half the TTL has ended by then, and the requests that were sent
+    /// during it may never get a response.
     fn last_retry(&self, step: &Step<'_>) -> BootTime {
         self.validity.confirmed_at + self.validity.ttl / 8 * 7 - self.stop_margin(step)
     }

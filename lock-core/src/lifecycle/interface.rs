@@ -7,7 +7,7 @@ use crate::{
     Attempt, BootTime, Capabilities, Claim, Error, Extension, FencingToken, LossReason, Release, Result, Watching,
 };
 
-/// What is the same for all claims of a client.
+/// The settings that all claims of a client share.
 pub(crate) struct Settings {
     pub(crate) capabilities: Capabilities,
     /// Whether a failed acquire request may hold the lock on one of two services, where it blocks other clients.
@@ -110,7 +110,7 @@ pub(crate) struct ExtendRequest {
     pub(crate) timeout: Duration,
     /// See [`Claim::is_last_retry`].
     pub(crate) is_last_retry: bool,
-    /// Otherwise it only checks that the grant exists.
+    /// If false, the request only checks that the grant exists.
     pub(super) moves_deadline: bool,
 }
 

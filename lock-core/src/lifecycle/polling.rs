@@ -23,8 +23,14 @@ pub(super) struct Polling {
     was_hinted: bool,
     /// The service may never have registered a watch that was started during an outage.
     can_keep_watch: bool,
-    /// The claim's place and the holder's token in the last response.
-    last_response: Option<(Option<Place>, Option<FencingToken>)>,
+    last_response: Option<Standing>,
+}
+
+/// The parts of a response that show whether the waiter is making progress.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Standing {
+    place: Option<Place>,
+    holder_token: Option<FencingToken>,
 }
 
 impl Polling {
@@ -45,25 +51,27 @@ impl Polling {
         if self.has_hint { self.poll_at.min(self.hints_from) } else { self.poll_at }
     }
 
-    /// Also records whether a hint or the poll has made the attempt due.
+    /// Returns whether the next attempt is due, and records whether a hint or the poll is the cause.
     pub(super) fn is_due(&mut self, now: BootTime) -> bool {
         self.was_hinted = now < self.poll_at;
         now >= self.next_attempt()
     }
 
     pub(super) fn after_contention(&mut self, step: &mut Step<'_>, contention: Contention) {
-        let has_moved = self.last_response.as_ref().is_none_or(|(place, _)| *place != contention.place);
-        let last_response = self.last_response.replace((contention.place, contention.token));
-        let has_changed = last_response != self.last_response;
+        let standing = Standing { place: contention.place, holder_token: contention.token };
+        let has_moved = self.last_response.as_ref().is_none_or(|last| last.place != standing.place);
+        let has_changed = self.last_response.as_ref() != Some(&standing);
+        self.last_response = Some(standing);
         if step.at.settings.capabilities.wakeup == Notice::Push {
             // Otherwise hundreds of waiters would keep the service too busy to serve them.
             self.backoff.skip_to_max();
         } else if has_changed {
             self.backoff.reset();
         }
-        if !std::mem::replace(&mut self.can_keep_watch, true) || has_moved || self.was_hinted {
+        if !self.can_keep_watch || has_moved || self.was_hinted {
             self.watch(step, Some(Watching::Turn));
         }
+        self.can_keep_watch = true;
         self.poll_at = step.at.now + self.interval(step, contention.retry_after.unwrap_or(MAX_INTERVAL));
         self.hints_from = if self.was_hinted && !has_changed { step.at.now + HINT_BACKOFF } else { step.at.now };
     }
@@ -72,7 +80,8 @@ impl Polling {
         let interval = self.interval(step, MAX_INTERVAL);
         let delay = error.retry_delay(interval);
         // No hint may shorten a delay that the backend has requested.
-        self.watch(step, (delay == interval).then_some(Watching::Turn));
+        let watching = if delay == interval { Some(Watching::Turn) } else { None };
+        self.watch(step, watching);
         self.can_keep_watch = false;
         // A place in the service's queue expires unless a request renews it.
         let limit = if step.remote.claim.place.is_some() { step.remote.claim.ttl / 3 } else { Duration::MAX };

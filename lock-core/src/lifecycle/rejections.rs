@@ -10,7 +10,9 @@ pub(crate) enum Rejections {
     /// The service has not accepted a request of this waiter, so a rejection is probably a mistake in the setup.
     #[default]
     Final,
+    /// No request was rejected since the service last accepted one.
     None,
+    /// Requests have been rejected since this time.
     Since(BootTime),
 }
 

@@ -55,18 +55,20 @@ impl Release {
 
     /// Breaks when no further request will be sent.
     pub(super) fn handle(&mut self, step: &mut Step<'_>, event: Event) -> ControlFlow<()> {
-        let is_due = match (self.state, event) {
-            (_, Event::ReleaseResponse(response)) => return self.on_response(step, response),
-            (State::Releasing, _) => false,
+        if let Event::ReleaseResponse(response) = event {
+            return self.on_response(step, response);
+        }
+        let is_due = match self.state {
+            State::Releasing => false,
             // With a command, a task may be waiting for the result.
-            (State::Retrying { .. } | State::Delayed { .. }, _) if step.at.command.is_some() => true,
-            (State::Retrying { until }, _) => step.at.now >= until && self.is_admitted(step),
-            (State::Delayed { until }, _) if step.at.now >= until => {
+            State::Retrying { .. } | State::Delayed { .. } if step.at.command.is_some() => true,
+            State::Retrying { until } if step.at.now < until => false,
+            State::Delayed { until } if step.at.now >= until => {
                 step.act(Action::ShedRelease((step.at.no_response)()));
                 return Break(());
             }
-            (State::Delayed { .. }, _) => self.is_admitted(step),
-            (State::Abandoned { until }, _) => step.at.now >= until || step.at.is_closing,
+            State::Retrying { .. } | State::Delayed { .. } => self.request_admission(step) == Admission::Granted,
+            State::Abandoned { until } => step.at.now >= until || step.at.is_closing,
         };
         if is_due {
             self.state = Self::start(step).state;
@@ -74,25 +76,27 @@ impl Release {
         Continue(())
     }
 
-    fn is_admitted(&mut self, step: &Step<'_>) -> bool {
+    /// Moves to `Delayed`, and requests admission for the retry.
+    fn request_admission(&mut self, step: &Step<'_>) -> Admission {
         let until = step.remote.expires_by(&step.at.settings.capabilities);
         self.state = State::Delayed { until };
         let class = if step.remote.is_stored() { Class::Blocking } else { Class::Retry };
-        step.admit(class, until) == Admission::Granted
+        step.admit(class, until)
     }
 
     fn on_response(&mut self, step: &mut Step<'_>, response: Result<crate::Release>) -> ControlFlow<()> {
         let now = step.at.now;
         step.remote.on_release_response(&response);
         let error = response.as_ref().err();
+        let outage = error.filter(|error| error.kind() == ErrorKind::Unavailable).cloned();
         // The next waiter learns from its own request whether the lock is free.
-        step.act(Action::LeaveQueue(error.filter(|error| error.kind() == ErrorKind::Unavailable).cloned()));
+        step.act(Action::LeaveQueue(outage));
         let has_expired = now >= step.remote.expires_by(&step.at.settings.capabilities);
         let retried = error.filter(|error| !error.kind().is_rejection() && !has_expired);
         if let Some(error) = retried {
             let delay = error.retry_delay(jitter(self.backoff.advance(), (step.at.settings.random)()));
-            self.state =
-                State::Retrying { until: now + delay.clamp(MIN_BACKOFF / 2, step.remote.claim.ttl.max(MAX_BACKOFF)) };
+            let max_delay = step.remote.claim.ttl.max(MAX_BACKOFF);
+            self.state = State::Retrying { until: now + delay.clamp(MIN_BACKOFF / 2, max_delay) };
         }
         let will_retry = retried.is_some();
         step.act(Action::ReportRelease { response, will_retry });

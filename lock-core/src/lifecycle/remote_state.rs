@@ -28,8 +28,14 @@ enum Entry {
 
 impl RemoteState {
     pub(super) fn new(claim: Claim) -> Self {
-        let (longest_pending, expires_by) = (Duration::ZERO, BootTime::from_boot(Duration::ZERO));
-        Self { claim, entry: Entry::None, is_acquiring: false, pending_extensions: 0, longest_pending, expires_by }
+        Self {
+            claim,
+            entry: Entry::None,
+            is_acquiring: false,
+            pending_extensions: 0,
+            longest_pending: Duration::ZERO,
+            expires_by: BootTime::from_boot(Duration::ZERO),
+        }
     }
 
     pub(crate) fn needs_release(&self) -> bool {
@@ -52,14 +58,16 @@ impl RemoteState {
 
     /// Starts again, for a new owner ID. Returns the state of the old one if that needs a release.
     pub(super) fn replace(&mut self) -> Option<Self> {
-        let old = self.needs_release().then(|| self.clone());
+        let old = if self.needs_release() { Some(self.clone()) } else { None };
         self.entry = Entry::None;
-        (self.claim.unsure, self.claim.token, self.claim.place) = (false, None, None);
+        self.claim.unsure = false;
+        self.claim.token = None;
+        self.claim.place = None;
         old
     }
 
     pub(super) fn on_acquire_sent(&mut self, highest_token: Option<FencingToken>) {
-        // Otherwise the highest token may be this claim's own, which another claim has seen.
+        // If the service may store this claim, the highest token may be its own, which another claim has seen.
         if !self.claim.unsure && self.claim.place.is_none() {
             self.claim.above = highest_token;
         }

@@ -38,7 +38,7 @@ pub(crate) async fn restore_mark(backend: &dyn Backend, lock: &LockName, opened:
 pub(crate) fn mark_at_release(lease: &Lease) -> Option<Mark> {
     let opened = Mark(*lease.takeover_mark.get()?);
     let is_orderly = matches!(lease.loss(), None | Some(LossReason::Closed | LossReason::MaxHold));
-    is_orderly.then(|| opened.closed())
+    if is_orderly { Some(opened.closed()) } else { None }
 }
 
 /// Releases `claim` and closes its mark concurrently. A successor that is faster reads the mark again.

@@ -38,7 +38,9 @@ impl Mark {
     /// Returns for how long the lease of the last holder can outlast its grant.
     pub(crate) fn delay(self) -> Duration {
         let digits = self.0 % DELAY_VALUES;
-        Duration::from_millis(digits % 100 * 10_u64.pow((digits / 100) as u32))
+        let mantissa = digits % 100;
+        let exponent = (digits / 100) as u32;
+        Duration::from_millis(mantissa * 10_u64.pow(exponent))
     }
 
     /// Returns the mark of the next holder, whose own delay is `delay`.

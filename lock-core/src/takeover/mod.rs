@@ -31,19 +31,21 @@ const ASSUMPTION: &str = "all clients of the lock have a takeover_delay, the ser
 /// Checks that a `backend` can be used with this `delay`.
 pub(crate) fn check(delay: Duration, backend: &Capabilities) -> Result<()> {
     let min = backend.shortest_ttl();
-    let message = if !backend.has_watermarks {
-        "takeover_delay needs watermarks, which this backend lacks".to_owned()
-    } else if !(min..=MAX_DELAY).contains(&delay) {
-        format!("invalid takeover_delay {delay:?}: expected {min:?} to 24h for this backend")
-    } else {
-        return Ok(());
-    };
-    Err(Error::new(ErrorKind::InvalidConfig, message))
+    if !backend.has_watermarks {
+        let message = "takeover_delay needs watermarks, which this backend lacks";
+        return Err(Error::new(ErrorKind::InvalidConfig, message));
+    }
+    if !(min..=MAX_DELAY).contains(&delay) {
+        let message = format!("invalid takeover_delay {delay:?}: expected {min:?} to 24h for this backend");
+        return Err(Error::new(ErrorKind::InvalidConfig, message));
+    }
+    Ok(())
 }
 
 /// Checks that the name of a lock leaves room for that of its mark.
 pub(crate) fn check_name(name: &str, client: &Capabilities) -> Result<()> {
-    let (length, limit) = (name.len(), client.max_name_bytes);
+    let length = name.len();
+    let limit = client.max_name_bytes;
     if client.takeover_delay.is_some() && length > limit {
         let message = format!("invalid lock name: expected at most {limit} bytes with takeover_delay, got {length}");
         return Err(Error::new(ErrorKind::InvalidName, message));

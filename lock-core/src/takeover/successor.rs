@@ -91,7 +91,8 @@ impl Successor<'_> {
     /// Opens the mark, after [`wait_for_predecessor`](Self::wait_for_predecessor) has returned `seen`.
     pub(crate) async fn open_mark(self, lock: &impl Requests, seen: Mark) -> Result<()> {
         let own = seen.opened(self.delay);
-        if lock.raise_mark(own).await?.sequence() > own.sequence() {
+        let stored = lock.raise_mark(own).await?;
+        if stored.sequence() > own.sequence() {
             // The grant has been replaced, or the read was stale.
             let message = format!("lock {:?}: another client has changed its takeover mark", lock.lease().name());
             return Err(Error::new(ErrorKind::Lost, message));

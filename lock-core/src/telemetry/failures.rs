@@ -57,7 +57,12 @@ impl FailureLog {
     }
 
     pub(crate) fn request_succeeded(&self) {
-        if self.is_in_outage.load(Ordering::Relaxed) && self.is_in_outage.swap(false, Ordering::Relaxed) {
+        // The load avoids a write for each request.
+        if !self.is_in_outage.load(Ordering::Relaxed) {
+            return;
+        }
+        let was_in_outage = self.is_in_outage.swap(false, Ordering::Relaxed);
+        if was_in_outage {
             log_event!(INFO, "lock.recovered", "lock service available again");
         }
     }

@@ -108,14 +108,19 @@ impl ClientMetrics {
         let mut client = Self { id: NEXT_ID.fetch_add(1, Ordering::Relaxed), clock: clock.clone(), common: None };
         with_recorder(|recorder| {
             describe(recorder);
-            client.common = (!has_name_labels).then(|| client.register(recorder, None));
+            if !has_name_labels {
+                client.common = Some(client.register(recorder, None));
+            }
         });
         client
     }
 
     /// `name` is `None` if it is invalid.
     pub(crate) fn for_lock(&self, name: Option<&LockName>) -> Metrics {
-        self.common.clone().unwrap_or_else(|| self.with_name(name, |recorder, name| self.register(recorder, name)))
+        match &self.common {
+            Some(common) => common.clone(),
+            None => self.with_name(name, |recorder, name| self.register(recorder, name)),
+        }
     }
 
     /// Returns `metrics` with the gauge of `role`, which is registered now.
@@ -139,10 +144,13 @@ impl ClientMetrics {
 
     /// Calls `register` with the current recorder, and with `name` if names are labels.
     fn with_name<T>(&self, name: Option<&LockName>, register: impl FnOnce(&dyn Recorder, Option<&LockName>) -> T) -> T {
-        match (&self.common, name) {
-            (Some(_), _) => with_recorder(|recorder| register(recorder, None)),
-            (None, Some(_)) => with_recorder(|recorder| register(recorder, name)),
-            (None, None) => register(&NoopRecorder, None),
+        if self.common.is_some() {
+            with_recorder(|recorder| register(recorder, None))
+        } else if name.is_some() {
+            with_recorder(|recorder| register(recorder, name))
+        } else {
+            // An invalid name has no series.
+            register(&NoopRecorder, None)
         }
     }
 

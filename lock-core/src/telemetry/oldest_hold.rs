@@ -10,11 +10,19 @@ use metrics::{Gauge, Recorder};
 use crate::util::{PerProcess, lock};
 use crate::{BootTime, Clock, LockName};
 
-/// Identifies a series by the address of its recorder and by its `lock` label.
-type SeriesId = (usize, Option<LockName>);
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct SeriesId {
+    recorder_address: usize,
+    lock_label: Option<LockName>,
+}
 
-/// The start of each hold of a series, oldest first.
-type Holds = BTreeMap<u64, (BootTime, AgeGauge)>;
+struct Hold {
+    started: BootTime,
+    gauge: AgeGauge,
+}
+
+/// The holds of a series, oldest first.
+type Holds = BTreeMap<u64, Hold>;
 
 type AllHolds = Mutex<BTreeMap<SeriesId, Holds>>;
 
@@ -47,14 +55,15 @@ impl AgeGauge {
         client: u64,
         clock: &Clock,
     ) -> Self {
-        let series = (std::ptr::from_ref(recorder).addr(), name.cloned());
+        let series = SeriesId { recorder_address: std::ptr::from_ref(recorder).addr(), lock_label: name.cloned() };
         Self(Arc::new(Inner { gauge, all: HOLDS.get(), series, client, clock: clock.clone() }))
     }
 
     pub(super) fn insert(&self, started: BootTime) -> Entry {
         static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
-        lock(self.0.all).entry(self.0.series.clone()).or_default().insert(number, (started, self.clone()));
+        let hold = Hold { started, gauge: self.clone() };
+        lock(self.0.all).entry(self.0.series.clone()).or_default().insert(number, hold);
         Entry { gauge: self.clone(), number }
     }
 
@@ -65,7 +74,7 @@ impl AgeGauge {
 
 /// Updates the series whose oldest hold belongs to `client`.
 pub(super) fn refresh_ages(client: u64) {
-    for (started, gauge) in lock(HOLDS.get()).values().filter_map(|holds| holds.values().next()) {
+    for Hold { started, gauge } in lock(HOLDS.get()).values().filter_map(|holds| holds.values().next()) {
         if gauge.0.client == client {
             gauge.set_since(*started);
         }
@@ -79,7 +88,7 @@ impl Drop for Entry {
         let Some(holds) = all.get_mut(series) else { return };
         holds.remove(&self.number);
         match holds.values().next() {
-            Some((started, oldest)) => oldest.set_since(*started),
+            Some(oldest) => oldest.gauge.set_since(oldest.started),
             None => {
                 gauge.set(0.0);
                 all.remove(series);

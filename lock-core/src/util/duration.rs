@@ -26,10 +26,13 @@ pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     // The terms are added here because humantime can panic when their sum overflows.
     let mut total = Duration::ZERO;
     loop {
-        let (number, tail) = rest.split_at(rest.find(char::is_alphabetic).ok_or(DurationError::Invalid)?);
-        let (unit, tail) = tail.split_at(tail.find(|c: char| !c.is_alphabetic()).unwrap_or(tail.len()));
-        let term = humantime::parse_duration(&format!("{number}{}", unit.to_ascii_lowercase()));
-        total = term.ok().and_then(|term| total.checked_add(term)).ok_or(DurationError::Invalid)?;
+        let unit_start = rest.find(char::is_alphabetic).ok_or(DurationError::Invalid)?;
+        let (number, tail) = rest.split_at(unit_start);
+        let unit_end = tail.find(|c: char| !c.is_alphabetic()).unwrap_or(tail.len());
+        let (unit, tail) = tail.split_at(unit_end);
+        let term = format!("{number}{}", unit.to_ascii_lowercase());
+        let term = humantime::parse_duration(&term).map_err(|_| DurationError::Invalid)?;
+        total = total.checked_add(term).ok_or(DurationError::Invalid)?;
         if unit == "M" {
             return Err(DurationError::Ambiguous);
         }

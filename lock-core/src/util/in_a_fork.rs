@@ -8,20 +8,22 @@ const IS_ALONE: &str = "LOCK_TEST_IS_ALONE";
 
 /// Forks while the result of `hold` exists, and checks that `work` completes in the child.
 ///
-/// It first runs `test` again in a process of its own, since the child would inherit the mutexes and files of the other
+/// It first runs `test` again in a separate process, since the child would inherit the mutexes and files of the other
 /// tests too.
 pub(crate) fn check<G>(test: &str, hold: impl FnOnce() -> G, work: impl FnOnce()) {
     if std::env::var_os(IS_ALONE).is_none() {
         let output = Command::new(std::env::current_exe().unwrap()).arg(test).env(IS_ALONE, "1").output().unwrap();
         let report = String::from_utf8_lossy(&output.stdout);
-        return assert!(report.contains("test result: ok. 1 passed"), "{report}");
+        assert!(report.contains("test result: ok. 1 passed"), "{report}");
+        return;
     }
     let _held = hold();
     match fork().unwrap() {
         Fork::Parent(child) => assert_eq!(waitpid(child).unwrap(), 0, "the child failed, or hung until SIGALRM (14)"),
         Fork::Child => {
             nix::unistd::alarm::set(30);
-            exit(catch_unwind(AssertUnwindSafe(work)).is_err().into());
+            let has_panicked = catch_unwind(AssertUnwindSafe(work)).is_err();
+            exit(i32::from(has_panicked));
         }
     }
 }

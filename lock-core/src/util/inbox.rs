@@ -19,9 +19,11 @@ const IDLE_CAPACITY: usize = 1024;
 
 pub(crate) type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// It is `None` unless the dedicated thread is running.
 #[derive(Default)]
-pub(crate) struct Inbox(Mutex<Option<Queue>>);
+pub(crate) struct Inbox {
+    /// `None` unless the dedicated thread is running.
+    queue: Mutex<Option<Queue>>,
+}
 
 #[derive(Default)]
 struct Queue {
@@ -41,11 +43,11 @@ struct CloseOnDrop(Arc<Inbox>);
 impl Inbox {
     /// Opens the inbox, and returns its task. Dropping that closes it.
     pub(crate) fn open(self: &Arc<Self>) -> impl Future<Output = ()> + Send + use<> {
-        *lock(&self.0) = Some(Queue::default());
+        *lock(&self.queue) = Some(Queue::default());
         let inbox = CloseOnDrop(Arc::clone(self));
         let mut turn = Vec::new();
         poll_fn(move |cx| {
-            if let Some(Queue { jobs, idle }) = &mut *lock(&inbox.0.0) {
+            if let Some(Queue { jobs, idle }) = &mut *lock(&inbox.0.queue) {
                 turn.extend(jobs.drain(..jobs.len().min(TURN_SIZE)));
                 if jobs.is_empty() {
                     jobs.shrink_to(IDLE_CAPACITY);
@@ -64,22 +66,25 @@ impl Inbox {
         })
     }
 
-    /// Returns `task` unless the inbox is open.
+    /// Queues `task`, or returns it if the inbox is closed.
     pub(crate) fn spawn(&self, task: Task) -> Result<(), Task> {
         self.push(task, Job::Spawn)
     }
 
     pub(crate) fn wake(&self, waker: Waker) {
-        self.push(waker, Job::Wake).unwrap_or_else(Waker::wake);
+        if let Err(waker) = self.push(waker, Job::Wake) {
+            waker.wake();
+        }
     }
 
     /// Yields until the tasks that were spawned or woken through the inbox so far have been polled.
     pub(crate) async fn flush(&self) {
         let mut has_yielded = false;
         poll_fn(|cx| {
-            if std::mem::replace(&mut has_yielded, true) {
+            if has_yielded {
                 return Poll::Ready(());
             }
+            has_yielded = true;
             self.wake(cx.waker().clone());
             Poll::Pending
         })
@@ -87,19 +92,21 @@ impl Inbox {
     }
 
     fn push<T>(&self, item: T, job: fn(T) -> Job) -> Result<(), T> {
-        let mut guard = lock(&self.0);
+        let mut guard = lock(&self.queue);
         let Some(queue) = &mut *guard else { return Err(item) };
         queue.jobs.push_back(job(item));
         let idle = queue.idle.take();
         drop(guard);
-        idle.into_iter().for_each(Waker::wake);
+        if let Some(waker) = idle {
+            waker.wake();
+        }
         Ok(())
     }
 }
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        let queue = lock(&self.0.0).take();
+        let queue = lock(&self.0.queue).take();
         // After the mutex is unlocked, since a dropped keeper wakes others.
         drop(queue);
     }

@@ -30,8 +30,10 @@ pub fn excerpt(value: &str) -> String {
         }
         end += word.len();
     }
-    let end = end.max(value.split_inclusive(is_separator).next().map_or(0, str::len));
-    printable(&truncate(&value[..end], EXCERPT_LIMIT)) + if end == value.len() { "" } else { MASK }
+    let leading_word = value.split_inclusive(is_separator).next().unwrap_or_default();
+    let end = end.max(leading_word.len());
+    let shown = printable(&truncate(&value[..end], EXCERPT_LIMIT));
+    if end == value.len() { shown } else { shown + MASK }
 }
 
 fn is_separator(c: char) -> bool {
@@ -61,39 +63,44 @@ fn is_ordinary(word: &str) -> bool {
 /// Returns whether a run of letters and digits is a word, a small number or a duration.
 fn is_word_or_number(run: &str) -> bool {
     let length = run.chars().count();
-    let is_word = run.chars().all(char::is_alphabetic)
-        && (!run.chars().skip(1).any(char::is_uppercase) || !run.contains(char::is_lowercase));
+    let is_mixed_case = run.chars().skip(1).any(char::is_uppercase) && run.contains(char::is_lowercase);
+    let is_word = run.chars().all(char::is_alphabetic) && !is_mixed_case;
     let is_number = run.starts_with(|c: char| c.is_ascii_digit()) && !run.contains(char::is_uppercase);
     length <= 3 || (is_word && length <= 15) || (is_number && length <= 7)
 }
 
 /// Returns whether a database user is spelled as roles usually are. Any other may be a misplaced password.
 pub fn is_plain_role(user: &str) -> bool {
-    let is_name = |run: &str| run.len() <= 7 || run.trim_end_matches(char::is_numeric).chars().all(char::is_lowercase);
-    !user.contains(char::is_uppercase)
-        && user
-            .split(['_', '-', '.', '@'])
-            .all(|run| run.len() < 24 && run.chars().all(char::is_alphanumeric) && is_name(run))
+    !user.contains(char::is_uppercase) && user.split(['_', '-', '.', '@']).all(is_part_of_role)
+}
+
+/// Returns whether `run` is a few letters and digits, or a lowercase word that may end in a number.
+fn is_part_of_role(run: &str) -> bool {
+    if run.len() >= 24 || !run.chars().all(char::is_alphanumeric) {
+        return false;
+    }
+    run.len() <= 7 || run.trim_end_matches(char::is_numeric).chars().all(char::is_lowercase)
 }
 
 /// Returns a configured path in quotes. A relative one that does not exist could be a URL or the file's intended
 /// contents, so at most an [`excerpt`] of it is shown.
 pub fn show_path(path: &Path) -> String {
     let text = path.to_string_lossy();
+    let is_absolute_path = path.is_absolute() && !after_drive(&text).contains(['=', ':']);
+    if path.exists() || is_absolute_path {
+        return quoted(&truncate(&text, EXCERPT_LIMIT));
+    }
     let word = text.split_whitespace().next().unwrap_or_default();
     let may_be_base64 = word.len() > 16 && word.contains(char::is_uppercase) && !word.contains('.');
-    match text.as_ref() {
-        text if path.exists() || (path.is_absolute() && !after_drive(text).contains(['=', ':'])) => {
-            quoted(&truncate(text, EXCERPT_LIMIT))
-        }
-        _ if may_be_base64 => quoted(MASK),
-        text => format!("\"{}\"", excerpt(text)),
-    }
+    if may_be_base64 { quoted(MASK) } else { format!("\"{}\"", excerpt(&text)) }
 }
 
 /// Strips the drive of an absolute path on Windows, whose colon does not make it a URL.
 fn after_drive(path: &str) -> &str {
-    path.split_once(':').filter(|(drive, _)| cfg!(windows) && drive.len() == 1).map_or(path, |(_, rest)| rest)
+    match path.split_once(':') {
+        Some((drive, rest)) if cfg!(windows) && drive.len() == 1 => rest,
+        _ => path,
+    }
 }
 
 #[cfg(test)]

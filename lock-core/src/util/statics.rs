@@ -59,11 +59,17 @@ impl<T> PerProcess<T> {
         loop {
             let link = last.map_or(&self.first, |node| &node.next);
             // Only the last node counts: an ancestor that has exited may have had the same process ID.
-            if let Some(node) = last.filter(|node| node.process == process && link.get().is_none()) {
+            if let Some(node) = last
+                && node.process == process
+                && link.get().is_none()
+            {
                 return &node.value;
             }
-            let value = || (self.init)(last.map(|node| &node.value));
-            last = Some(link.get_or_init(|| Box::new(Node { process, value: value(), next: OnceBox::new() })));
+            let next = link.get_or_init(|| {
+                let inherited = last.map(|node| &node.value);
+                Box::new(Node { process, value: (self.init)(inherited), next: OnceBox::new() })
+            });
+            last = Some(next);
         }
     }
 }

@@ -28,7 +28,10 @@ pub fn quoted(text: &str) -> String {
 
 /// Shortens `text` to at most `limit` characters and an ellipsis.
 pub fn truncate(text: &str, limit: usize) -> String {
-    text.char_indices().nth(limit).map_or_else(|| text.to_owned(), |(end, _)| format!("{}...", &text[..end]))
+    match text.char_indices().nth(limit) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text.to_owned(),
+    }
 }
 
 #[cfg(test)]

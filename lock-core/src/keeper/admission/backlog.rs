@@ -12,7 +12,7 @@ const MAX: usize = 20_000;
 #[derive(Default)]
 pub(crate) struct Backlog {
     count: AtomicUsize,
-    /// When the count has reached its maximum. It is reset once that has halved.
+    /// When the count reached its maximum. It is reset once the count has halved.
     filled_at: Mutex<Option<BootTime>>,
 }
 
@@ -33,6 +33,7 @@ impl Backlog {
             return None;
         }
         let now = clock.now();
-        Some(now.since(*lock(&self.filled_at).get_or_insert(now)))
+        let filled_at = *lock(&self.filled_at).get_or_insert(now);
+        Some(now.since(filled_at))
     }
 }

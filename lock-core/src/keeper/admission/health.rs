@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::{BootTime, Error, ErrorKind};
 
-/// After this time without a call, earlier failures say nothing about the service.
+/// After this time without a call, earlier failures no longer indicate an outage.
 const STALE_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -19,7 +19,7 @@ pub(super) struct Health {
 }
 
 impl Health {
-    pub(super) fn is_silent_for(&self, limit: Duration, now: BootTime) -> bool {
+    pub(super) fn is_unresponsive_for(&self, limit: Duration, now: BootTime) -> bool {
         self.waiting_since.is_some_and(|since| now.since(since) >= limit)
     }
 
@@ -39,7 +39,9 @@ impl Health {
     }
 
     pub(super) fn on_failure(&mut self, error: &Error, is_retry: bool) {
-        self.calls_in_doubt += usize::from(!is_retry && !error.had_no_effect());
+        if !is_retry && !error.had_no_effect() {
+            self.calls_in_doubt += 1;
+        }
         self.last_error = Some(error.clone());
     }
 
@@ -53,7 +55,7 @@ impl Health {
     }
 }
 
-/// Any other error is a response, which shows that the service is available.
+/// Returns whether `error` counts towards an outage. Any other is a response, so the service is available.
 pub(super) fn is_failure(error: &Error) -> bool {
     error.kind() == ErrorKind::Unavailable
 }

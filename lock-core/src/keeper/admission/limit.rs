@@ -20,7 +20,7 @@ const INITIAL: usize = 256;
 /// sends batches.
 const MAX_GROWTH: f32 = 2.0;
 
-/// The same until a call has missed the target, so that a large first burst needs few round trips.
+/// Replaces [`MAX_GROWTH`] until a call has missed the target, so that a large first burst needs few round trips.
 const INITIAL_MAX_GROWTH: f32 = 4.0;
 
 /// Added to the target, since the latency of a nearby server varies by large factors, and batches need a queue.
@@ -39,8 +39,14 @@ pub(super) struct Limit {
     /// Zero until the first response.
     pub(super) target: Duration,
     op_timeout: Duration,
-    /// The latency that a slow extension has exceeded, and until when it applies.
-    ceiling: Option<(Duration, BootTime)>,
+    ceiling: Option<Ceiling>,
+}
+
+/// A temporary limit on the target: the latency that a slow extension has exceeded.
+#[derive(Clone, Copy)]
+struct Ceiling {
+    latency: Duration,
+    until: BootTime,
 }
 
 /// The conditions at the start of a call.
@@ -71,13 +77,13 @@ impl Limit {
     }
 
     pub(super) fn on_slow_extension(&mut self, ceiling: Duration, now: BootTime) {
-        if self.ceiling.is_none_or(|(lowest, until)| ceiling <= lowest || until <= now) {
-            self.ceiling = Some((ceiling, now + CEILING_PERIOD));
+        if self.ceiling.is_none_or(|current| ceiling <= current.latency || current.until <= now) {
+            self.ceiling = Some(Ceiling { latency: ceiling, until: now + CEILING_PERIOD });
         }
     }
 
     pub(super) fn on_response(&mut self, load: Load, elapsed: Duration, now: BootTime) {
-        // The length of a stall says nothing about the next call.
+        // The length of a stall does not predict the latency of the next call.
         let sample = if load.target.is_zero() { elapsed } else { elapsed.min(load.target * 2) };
         let latency = self.latency.map_or(sample, |average| (average * 7 + sample) / 8);
         self.latency = Some(latency);
@@ -87,7 +93,7 @@ impl Limit {
             self.target = latency * 2 + TOLERANCE;
         }
         if load.in_flight <= MIN && self.current >= 2 * MIN {
-            // Such a call says nothing about the limit.
+            // A call so far below the limit does not show whether the limit is right.
             return;
         }
         let target = self.target.min(self.ceiling(now));
@@ -102,10 +108,10 @@ impl Limit {
 
     fn ceiling(&self, now: BootTime) -> Duration {
         let mut ceiling = self.op_timeout * 3 / 5;
-        if let Some((exceeded, until)) = self.ceiling
+        if let Some(Ceiling { latency, until }) = self.ceiling
             && now < until
         {
-            ceiling = ceiling.min(exceeded);
+            ceiling = ceiling.min(latency);
         }
         // Fewer calls do not make a distant service any faster.
         ceiling.max(self.lowest_latency * 5 / 4)

@@ -79,7 +79,7 @@ pub(super) struct Slot<'a> {
 #[derive(Clone, Copy)]
 enum State {
     Idle,
-    Waiting(Class, u64),
+    Waiting { class: Class, id: u64 },
     InFlight(Call),
 }
 
@@ -89,9 +89,10 @@ impl Slot<'_> {
         self.is_requested = true;
         let mut scheduler = lock(&self.control.scheduler);
         let call = match self.state {
-            State::Waiting(class, id) if scheduler.is_waiting(class, id) => return Admission::Delayed,
-            State::Waiting(_, id) => scheduler.take_admitted(id),
-            _ => scheduler.try_start(class, now),
+            State::Waiting { class, id } if scheduler.is_waiting(class, id) => return Admission::Delayed,
+            // It has left the queue, so it was either admitted or shed.
+            State::Waiting { id, .. } => scheduler.take_admitted(id),
+            State::Idle | State::InFlight(_) => scheduler.try_start(class, now),
         };
         if let Some(call) = call {
             if self.is_waiting() {
@@ -104,9 +105,11 @@ impl Slot<'_> {
             return Admission::Shed;
         }
         let entry = Entry { queued_at: now, deadline, signal: Arc::clone(&self.signal) };
-        self.state = State::Waiting(class, scheduler.enqueue(class, entry));
+        let id = scheduler.enqueue(class, entry);
+        self.state = State::Waiting { class, id };
         self.control.backlog.add();
-        if !std::mem::replace(&mut scheduler.has_ticker, true) {
+        if !scheduler.has_ticker {
+            scheduler.has_ticker = true;
             tokio::spawn(tick(Arc::clone(self.control)));
         }
         Admission::Delayed
@@ -114,7 +117,8 @@ impl Slot<'_> {
 
     /// Leaves the queue if the lifecycle has not repeated its request during the last event.
     pub(super) fn withdraw_unless_requested(&mut self) {
-        if !std::mem::take(&mut self.is_requested) && self.is_waiting() {
+        let was_requested = std::mem::take(&mut self.is_requested);
+        if !was_requested && self.is_waiting() {
             self.withdraw();
         }
     }
@@ -128,14 +132,14 @@ impl Slot<'_> {
     }
 
     pub(super) fn is_waiting(&self) -> bool {
-        matches!(self.state, State::Waiting(..))
+        matches!(self.state, State::Waiting { .. })
     }
 
     fn withdraw(&mut self) {
         let AdmissionControl { clock, scheduler, backlog } = &**self.control;
         match std::mem::replace(&mut self.state, State::Idle) {
             State::Idle => {}
-            State::Waiting(class, id) => {
+            State::Waiting { class, id } => {
                 backlog.remove();
                 lock(scheduler).withdraw(class, id, clock.now());
             }

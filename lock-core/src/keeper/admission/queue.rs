@@ -21,9 +21,11 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// A short wait keeps its chance for half of its time, since its call may be faster than the average.
+    /// Returns whether enough time remains for the response: twice the latency, or half of a short wait, since its call
+    /// may be faster than the average.
     fn can_succeed(&self, latency: Duration, now: BootTime) -> bool {
-        self.deadline.since(now) > (latency * 2).min(self.deadline.since(self.queued_at) / 2)
+        let whole_wait = self.deadline.since(self.queued_at);
+        self.deadline.since(now) > (latency * 2).min(whole_wait / 2)
     }
 }
 
@@ -31,6 +33,7 @@ impl Entry {
 pub(super) struct Queue {
     /// By their IDs, which increase.
     pub(super) entries: BTreeMap<u64, Entry>,
+    /// How many of the next calls are chosen from the newest.
     newest_first: usize,
     /// When a whole burst of probes is allowed again.
     probes_refilled_at: Option<BootTime>,
@@ -42,7 +45,8 @@ impl Queue {
         let is_newest = self.newest_first > 0;
         self.newest_first = self.newest_first.min(self.entries.len()).saturating_sub(1);
         loop {
-            let (id, entry) = if is_newest { self.entries.pop_last() } else { self.entries.pop_first() }?;
+            let next = if is_newest { self.entries.pop_last() } else { self.entries.pop_first() };
+            let (id, entry) = next?;
             // The keeper of a shed call needs no signal: it wakes at its deadline.
             if entry.can_succeed(latency, now) {
                 return Some((id, entry));
@@ -55,7 +59,9 @@ impl Queue {
     }
 
     pub(super) fn shed_queued_until(&mut self, time: BootTime) {
-        while let Some(oldest) = self.entries.first_entry().filter(|oldest| oldest.get().queued_at <= time) {
+        while let Some(oldest) = self.entries.first_entry()
+            && oldest.get().queued_at <= time
+        {
             oldest.remove().signal.notify();
         }
     }

@@ -68,7 +68,11 @@ impl Scheduler {
 
     pub(super) fn try_start(&mut self, class: Class, now: BootTime) -> Option<Call> {
         self.health.forget_if_stale(now);
-        (self.waiting(class) == 0 && self.take_permission(class, now)).then(|| self.start(class, now))
+        if self.waiting(class) > 0 {
+            return None;
+        }
+        let may_start = self.take_permission(class, now);
+        if may_start { Some(self.start(class, now)) } else { None }
     }
 
     pub(super) fn enqueue(&mut self, class: Class, entry: Entry) -> u64 {
@@ -99,10 +103,12 @@ impl Scheduler {
     pub(super) fn finish(&mut self, call: Call, error: Option<&Error>, is_wasted: bool, now: BootTime) {
         let has_outage_backlog = self.has_waiting() && self.is_outage(now);
         let queue = &mut self.queues[call.class as usize];
-        if let Some(error) = error.filter(|error| is_failure(error)) {
+        if let Some(error) = error
+            && is_failure(error)
+        {
             self.health.on_failure(error, call.class == Retry);
             if has_outage_backlog && call.class == Single && !self.is_sharded {
-                // Their own attempts would have failed too.
+                // The attempts of the calls that were already waiting would have failed too.
                 queue.shed_queued_until(call.started_at);
             }
         } else {
@@ -151,7 +157,7 @@ impl Scheduler {
     }
 
     pub(super) fn overload(&self, now: BootTime) -> Option<Error> {
-        (self.has_waiting() && !self.is_outage(now)).then(overloaded)
+        if self.has_waiting() && !self.is_outage(now) { Some(overloaded()) } else { None }
     }
 
     fn next_turn(&mut self, now: BootTime) -> Option<Class> {
@@ -193,7 +199,7 @@ impl Scheduler {
     }
 
     fn is_outage(&self, now: BootTime) -> bool {
-        self.health.is_silent_for(self.overdue.max(self.limit.target), now)
+        self.health.is_unresponsive_for(self.overdue.max(self.limit.target), now)
     }
 
     fn waiting(&self, class: Class) -> usize {
