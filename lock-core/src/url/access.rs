@@ -1,165 +1,8 @@
-use std::fmt;
-use std::path::{Path, PathBuf};
-
-use tokio::task::spawn_blocking;
-
-use super::files::read_text;
-use crate::util::{MASK, is_invisible, show_path};
-use crate::{CredentialsProvider, Error, ErrorKind, Host, Result, Secret, Settings};
-
-/// A server's host and port. `Display` puts an IPv6 address in brackets.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Address {
-    /// The host name or IP address.
-    pub host: String,
-    /// The port.
-    pub port: u16,
-}
-
-impl<H: Into<String>> From<(H, u16)> for Address {
-    fn from((host, port): (H, u16)) -> Self {
-        Self { host: host.into(), port }
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Host { name: self.host.clone(), port: Some(self.port) }.fmt(f)
-    }
-}
-
-/// TLS settings: the trusted certificate authorities and an optional client certificate.
-///
-/// All files are in PEM format. A backend rereads them for each connection, so they can be rotated without a restart.
-#[derive(Clone, Debug, Default)]
-pub struct Tls {
-    ca: Option<PathBuf>,
-    identity: Option<(PathBuf, PathBuf)>,
-    server_name: Option<String>,
-    skips_verification: bool,
-}
-
-impl Tls {
-    /// Creates settings that use the system's trust store and no client certificate.
-    pub fn new() -> Self {
-        Self::default()
-    }
-
-    /// Trusts only the CA certificates in `file`, instead of the system's trust store.
-    #[must_use]
-    pub fn with_ca(mut self, file: impl Into<PathBuf>) -> Self {
-        self.ca = Some(file.into());
-        self
-    }
-
-    /// Sets the client certificate and private key files, for mutual TLS.
-    #[must_use]
-    pub fn with_identity(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        self.identity = Some((certificate.into(), key.into()));
-        self
-    }
-
-    /// Verifies the server's certificate against this name instead of the host, and sends it as the SNI.
-    #[must_use]
-    pub fn with_server_name(mut self, name: impl Into<String>) -> Self {
-        self.server_name = Some(name.into());
-        self
-    }
-
-    /// Accepts any server certificate. An attacker on the network can then read the credentials and grant any lock.
-    #[must_use]
-    pub fn without_verification(mut self) -> Self {
-        self.skips_verification = true;
-        self
-    }
-
-    /// Returns the name that replaces the host, if one is set.
-    pub fn server_name(&self) -> Option<&str> {
-        self.server_name.as_deref()
-    }
-
-    /// Returns whether the server's certificate is verified.
-    pub fn verifies_server(&self) -> bool {
-        !self.skips_verification
-    }
-
-    /// Returns the CA file, or `None` if the system's trust store is used.
-    pub fn ca(&self) -> Option<&Path> {
-        self.ca.as_deref()
-    }
-
-    /// Returns the client certificate and private key files, if they are set.
-    pub fn identity(&self) -> Option<(&Path, &Path)> {
-        self.identity.as_ref().map(|(certificate, key)| (certificate.as_path(), key.as_path()))
-    }
-}
-
-/// The source of a password.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub enum Password {
-    /// A literal password.
-    Given(Secret),
-    /// A file that contains the password. A backend rereads it for each connection, so it can be rotated without a
-    /// restart.
-    InFile(PathBuf),
-    /// A provider, which a backend calls for each connection.
-    Provider(CredentialsProvider),
-}
-
-impl Password {
-    /// Returns the password. If it comes from a file, the byte order mark and trailing line breaks are removed. Reading
-    /// the file may block: see [`read_files`].
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::InvalidConfig`] if the file is unreadable or larger than 1 MiB, or if the source is a provider,
-    /// which requires [`CredentialsProvider::fetch`].
-    pub fn read(&self) -> Result<Secret> {
-        match self {
-            Self::Given(password) => Ok(password.clone()),
-            Self::Provider(_) => {
-                Err(Error::new(ErrorKind::InvalidConfig, "this backend does not support a credentials provider"))
-            }
-            Self::InFile(file) => match read_text(file) {
-                Ok(text) => Ok(Secret::new(text.trim_end_matches(['\r', '\n']))),
-                Err(error) => {
-                    // Anything else could be the password itself.
-                    let is_path = file.is_absolute() || file.ancestors().any(Path::exists);
-                    let file = if is_path { show_path(file) } else { format!("{MASK} in the working directory") };
-                    Err(Error::new(ErrorKind::InvalidConfig, format!("cannot read the password file {file}: {error}")))
-                }
-            },
-        }
-    }
-
-    /// Reads the password, along with a probable cause to report if the server rejects it. A suspicious password is
-    /// returned unchanged, since it may be correct.
-    #[doc(hidden)]
-    pub fn read_with_hint(&self) -> Result<(Secret, Option<&'static str>)> {
-        let password = self.read()?;
-        let hint = match password.expose() {
-            "" if matches!(self, Self::InFile(_)) => Some("the password file is empty"),
-            "" => Some("the password is empty"),
-            text if text.trim() != text => Some("the password has leading or trailing whitespace"),
-            text => text.contains(is_invisible).then_some("the password has a line break or an invisible character"),
-        };
-        Ok((password, hint))
-    }
-}
-
-/// Runs `read` on tokio's blocking thread pool, so that file I/O does not block the runtime.
-///
-/// # Errors
-///
-/// The error from `read`, or [`ErrorKind::Unavailable`] if `read` panics or the runtime shuts down first.
-///
-/// # Cancel safety
-///
-/// If the future is dropped, `read` still runs to completion and its result is discarded.
-pub async fn read_files<T: Send + 'static>(read: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    spawn_blocking(read).await.unwrap_or_else(|stopped| Err(Error::new(ErrorKind::Unavailable, stopped.to_string())))
-}
+//! Reads the settings that give access to a network service: its servers, TLS files and credentials.
+use super::address::Address;
+use super::password::Password;
+use super::tls::Tls;
+use crate::{Result, Settings};
 
 /// Settings that are common to the network backends.
 impl Settings<'_> {
@@ -167,14 +10,14 @@ impl Settings<'_> {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::InvalidConfig`] if only one of `cert` and `key` is set.
+    /// [`InvalidConfig`](crate::ErrorKind::InvalidConfig) if only one of `cert` and `key` is set.
     pub fn tls(&mut self) -> Result<Tls> {
         let identity = match (self.text("cert"), self.text("key")) {
             (Some(certificate), Some(key)) => Some((certificate.into(), key.into())),
             (None, None) => None,
             _ => return Err(self.invalid("the options \"cert\" and \"key\" must be set together")),
         };
-        Ok(Tls { ca: self.text("ca").map(Into::into), identity, ..Tls::default() })
+        Ok(Tls::from_files(self.text("ca").map(Into::into), identity))
     }
 
     /// Returns the source of the password: the URL's user info, the option `password_file`, or the URL's
@@ -182,7 +25,7 @@ impl Settings<'_> {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::InvalidConfig`] if more than one source is set.
+    /// [`InvalidConfig`](crate::ErrorKind::InvalidConfig) if more than one source is set.
     pub fn password_or_file(&mut self) -> Result<Option<Password>> {
         match (self.password(), self.text("password_file"), self.provider()) {
             (None, None, provider) => Ok(provider.cloned().map(Password::Provider)),
@@ -200,7 +43,8 @@ impl Settings<'_> {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::InvalidConfig`] if only one of them is set, or if the password has more than one source.
+    /// [`InvalidConfig`](crate::ErrorKind::InvalidConfig) if only one of them is set, or if the password has more than
+    /// one source.
     pub fn login(&mut self) -> Result<Option<(String, Password)>> {
         match (self.user(), self.password_or_file()?) {
             (Some(user), Some(password)) => Ok(Some((user.to_owned(), password))),
@@ -217,7 +61,7 @@ impl Settings<'_> {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::InvalidConfig`] if the URL has no host, or has a duplicate host.
+    /// [`InvalidConfig`](crate::ErrorKind::InvalidConfig) if the URL has no host, or has a duplicate host.
     pub fn servers(&mut self, default_port: u16) -> Result<Vec<Address>> {
         let mut servers = Vec::new();
         for host in self.hosts() {
@@ -236,8 +80,10 @@ impl Settings<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
-    use crate::LockUrl;
+    use crate::{ErrorKind, LockUrl};
 
     #[test]
     fn a_certificate_needs_its_key() {

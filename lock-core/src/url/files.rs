@@ -3,6 +3,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use tokio::task::spawn_blocking;
+
 use crate::util::show_path;
 use crate::{Error, ErrorKind, Result};
 
@@ -39,6 +41,19 @@ pub fn read_pem(path: &Path) -> Result<String> {
     read(path, PEM_MIB).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).map_err(|error| {
         Error::new(ErrorKind::InvalidConfig, format!("cannot read the PEM file {}: {error}", show_path(path)))
     })
+}
+
+/// Runs `read` on tokio's blocking thread pool, so that file I/O does not block the runtime.
+///
+/// # Errors
+///
+/// The error from `read`, or [`ErrorKind::Unavailable`] if `read` panics or the runtime shuts down first.
+///
+/// # Cancel safety
+///
+/// If the future is dropped, `read` still runs to completion and its result is discarded.
+pub async fn read_files<T: Send + 'static>(read: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    spawn_blocking(read).await.unwrap_or_else(|stopped| Err(Error::new(ErrorKind::Unavailable, stopped.to_string())))
 }
 
 /// Reads a file or pipe without its byte order mark. UTF-16, which Windows PowerShell writes, is converted to UTF-8.

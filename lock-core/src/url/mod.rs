@@ -1,6 +1,7 @@
 //! URLs, and how a backend reads its settings from them.
 
 mod access;
+mod address;
 mod ambiguity;
 mod credentials;
 mod display;
@@ -8,18 +9,22 @@ mod drivers;
 mod equivalents;
 mod files;
 mod parse;
+mod password;
 mod secret;
 mod settings;
+mod tls;
 
 use std::net::SocketAddr;
 
 use crate::{Error, ErrorKind, Result};
 
-pub use self::access::{Address, Password, Tls, read_files};
+pub use self::address::Address;
 pub use self::credentials::{Credentials, CredentialsProvider};
-pub use self::files::{read_large_text, read_pem, read_text};
+pub use self::files::{read_files, read_large_text, read_pem, read_text};
+pub use self::password::Password;
 pub use self::secret::Secret;
 pub use self::settings::Settings;
+pub use self::tls::Tls;
 
 /// The address and options of a lock service. All backends share this URL grammar.
 ///
