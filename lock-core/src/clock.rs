@@ -9,12 +9,12 @@ use tokio::sync::Notify;
 /// A deadline that is never reached.
 pub(crate) const NEVER: BootTime = BootTime::from_boot(Duration::MAX);
 
-/// How often a client with locks compares the clock with the timers' clock, to wake everything that sleeps when the
-/// machine has slept. A tenth of a second is shorter than any useful ttl, and costs too little to be measured.
-const JUMP_CHECK: Duration = Duration::from_millis(100);
+/// How often a client that holds locks compares this clock with tokio's, in order to wake sleeping tasks after a
+/// suspend. 100 ms is shorter than any useful TTL, and the overhead is too small to measure.
+const JUMP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How much the clocks may differ between two checks before that counts as a jump.
-const JUMP: Duration = Duration::from_millis(20);
+/// How far the two clocks may diverge between checks. A larger difference counts as a jump.
+const JUMP_THRESHOLD: Duration = Duration::from_millis(20);
 
 /// The wall-clock time at which a clock on tokio's time starts: 2026-01-01T00:00:00Z, where days and weeks of Unix time
 /// begin. It is fixed, so that a test does not depend on when it runs.
@@ -99,9 +99,10 @@ impl Sub<Duration> for BootTime {
 #[derive(Clone)]
 pub struct Clock {
     source: Source,
-    /// Nanoseconds that tests added, as a suspended machine does.
-    jumped: Arc<AtomicU64>,
-    woken: Arc<Notify>,
+    /// The time that tests have added to simulate a suspend.
+    offset_nanos: Arc<AtomicU64>,
+    /// Wakes every `sleep_until` after a jump.
+    jump_detected: Arc<Notify>,
 }
 
 #[derive(Clone, Copy)]
@@ -113,7 +114,7 @@ enum Source {
 
 #[cfg(feature = "_clock-hooks")]
 thread_local! {
-    /// By how much clocks that are made or read on this thread are ahead.
+    /// The offset of the clocks that are created or read on this thread.
     static AHEAD: std::cell::Cell<Duration> = const { std::cell::Cell::new(Duration::ZERO) };
 }
 
@@ -134,39 +135,39 @@ impl Clock {
         let ahead = AHEAD.get().as_nanos().try_into().unwrap_or(u64::MAX);
         #[cfg(not(feature = "_clock-hooks"))]
         let ahead = 0;
-        Self { source, jumped: Arc::new(AtomicU64::new(ahead)), woken: Arc::default() }
+        Self { source, offset_nanos: Arc::new(AtomicU64::new(ahead)), jump_detected: Arc::default() }
     }
 
     /// Runs `work` as if on a host whose clocks are ahead by `ahead`. This affects each clock that `work` creates, and
     /// the [wall clock](Self::wall), on the current thread.
     #[cfg(feature = "_clock-hooks")]
     pub fn ahead_by<T>(ahead: Duration, work: impl FnOnce() -> T) -> T {
-        struct Before(Duration);
+        struct RestoreOnDrop(Duration);
 
-        impl Drop for Before {
+        impl Drop for RestoreOnDrop {
             fn drop(&mut self) {
                 AHEAD.set(self.0);
             }
         }
 
-        let _before = Before(AHEAD.replace(ahead));
+        let _restore = RestoreOnDrop(AHEAD.replace(ahead));
         work()
     }
 
     /// Returns the current time.
     pub fn now(&self) -> BootTime {
-        let read = match self.source {
+        let since_boot = match self.source {
             Source::System => system_now(),
             #[cfg(feature = "_clock-hooks")]
             Source::Tokio(start) => start.elapsed(),
         };
-        BootTime(read) + Duration::from_nanos(self.jumped.load(Ordering::Relaxed))
+        BootTime(since_boot) + Duration::from_nanos(self.offset_nanos.load(Ordering::Relaxed))
     }
 
     /// Advances this clock without advancing tokio's timers, to simulate a suspend of this duration.
     #[cfg(feature = "_clock-hooks")]
     pub fn jump(&self, by: Duration) {
-        self.jumped.fetch_add(by.as_nanos().try_into().unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.offset_nanos.fetch_add(by.as_nanos().try_into().unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Sleeps until `moment`. Time spent in suspend counts, provided that a task is polling
@@ -177,17 +178,17 @@ impl Clock {
     /// Dropping the future has no effect.
     pub async fn sleep_until(&self, moment: BootTime) {
         loop {
-            let mut woken = std::pin::pin!(self.woken.notified());
-            // Before the clock is read: a jump between the two must not be missed.
-            woken.as_mut().enable();
-            let left = moment.since(self.now());
-            if left.is_zero() {
+            let mut jump_detected = std::pin::pin!(self.jump_detected.notified());
+            // Subscribe before reading the clock, so that a jump in between is not missed.
+            jump_detected.as_mut().enable();
+            let remaining = moment.since(self.now());
+            if remaining.is_zero() {
                 return;
             }
             tokio::select! {
                 biased;
-                () = tokio::time::sleep(left) => {}
-                () = woken => {}
+                () = tokio::time::sleep(remaining) => {}
+                () = jump_detected => {}
             }
         }
     }
@@ -205,13 +206,15 @@ impl Clock {
         }
     }
 
-    /// Whether the clock has run ahead of the timers by the next check. Every [`sleep_until`](Self::sleep_until) has been woken then.
+    /// Waits for one check interval, and returns whether the clock ran ahead of tokio's timers during it. If so, it
+    /// also wakes every [`sleep_until`](Self::sleep_until).
     pub(crate) async fn has_jumped(&self) -> bool {
-        let (timers, clock) = (tokio::time::Instant::now(), self.now());
-        tokio::time::sleep(JUMP_CHECK).await;
-        let has_jumped = self.now().since(clock) > timers.elapsed() + JUMP;
+        let timer_start = tokio::time::Instant::now();
+        let clock_start = self.now();
+        tokio::time::sleep(JUMP_CHECK_INTERVAL).await;
+        let has_jumped = self.now().since(clock_start) > timer_start.elapsed() + JUMP_THRESHOLD;
         if has_jumped {
-            self.woken.notify_waiters();
+            self.jump_detected.notify_waiters();
         }
         has_jumped
     }
@@ -225,7 +228,7 @@ impl Clock {
     ///   from this clock, corrected by the servers' time if they reject a token.
     /// - The periods of [`Lock::run_once_per`](crate::Lock::run_once_per).
     /// - Expiry on Redis and Redlock, which follows each server's wall clock. A forward jump expires locks early.
-    #[expect(clippy::disallowed_methods, reason = "this is the place to ask")]
+    #[expect(clippy::disallowed_methods, reason = "this type is the source of time")]
     pub fn wall() -> SystemTime {
         let now = SystemTime::now();
         #[cfg(feature = "_clock-hooks")]
@@ -243,7 +246,7 @@ impl Clock {
             #[cfg(feature = "_clock-hooks")]
             Source::Tokio(start) => TOKIO_EPOCH + start.elapsed(),
         };
-        time + Duration::from_nanos(self.jumped.load(Ordering::Relaxed))
+        time + Duration::from_nanos(self.offset_nanos.load(Ordering::Relaxed))
     }
 }
 
@@ -294,18 +297,23 @@ mod tests {
         let clock = Clock::tokio();
         let started = tokio::time::Instant::now();
         let moment = clock.now() + Duration::from_secs(3600);
+        let jump_once = async {
+            clock.jump(Duration::from_secs(3600));
+            std::future::pending().await
+        };
         tokio::select! {
             biased;
             () = clock.sleep_until(moment) => {}
-            () = clock.notice_jumps() => unreachable!("it has no end"),
-            () = async { clock.jump(Duration::from_secs(3600)); std::future::pending().await } => unreachable!("it has no end"),
+            () = clock.notice_jumps() => unreachable!("it never completes"),
+            () = jump_once => unreachable!("it never completes"),
         }
-        assert!(started.elapsed() <= JUMP_CHECK, "{:?}", started.elapsed());
+        assert!(started.elapsed() <= JUMP_CHECK_INTERVAL, "{:?}", started.elapsed());
     }
 
     #[test]
     fn another_machine_has_another_time() {
-        let (here, hour) = (Clock::system(), Duration::from_secs(3600));
+        let here = Clock::system();
+        let hour = Duration::from_secs(3600);
         let (there, wall) = Clock::ahead_by(hour, || (Clock::system(), Clock::wall()));
         assert!(there.now().since(here.now()) > hour / 2);
         assert!(wall > Clock::wall() + hour / 2);

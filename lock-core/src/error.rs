@@ -82,7 +82,7 @@ impl ErrorKind {
         matches!(self, Self::Denied | Self::Unsupported | Self::InvalidName | Self::InvalidConfig)
     }
 
-    /// Whether asking again may help.
+    /// Returns whether a retry may help.
     pub(crate) fn is_transient(self) -> bool {
         self == Self::Unavailable
     }
@@ -93,7 +93,7 @@ impl Error {
     /// Control characters are replaced with spaces.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         let message = message.into();
-        // Each error is one line: whatever a service has put into its answer must not break up a log.
+        // Each error is one line, so that text from a service's response cannot split a log entry.
         let message = if message.contains(char::is_control) { message.replace(char::is_control, " ") } else { message };
         let without_effect = kind.is_rejection();
         Self(Box::new(Details {
@@ -182,10 +182,10 @@ impl Error {
         self
     }
 
-    /// Adds something after the message.
+    /// Appends `separator` and `text` to the message.
     #[must_use]
-    pub(crate) fn followed_by(mut self, sign: &str, more: &str) -> Self {
-        self.0.message = format!("{}{sign}{more}", self.0.message);
+    pub(crate) fn followed_by(mut self, separator: &str, text: &str) -> Self {
+        self.0.message = format!("{}{separator}{text}", self.0.message);
         self
     }
 
@@ -199,9 +199,9 @@ impl Error {
         }
     }
 
-    /// This backend can't do `what`.
-    pub(crate) fn unsupported(what: &str) -> Self {
-        Self::new(ErrorKind::Unsupported, format!("this backend does not support {what}"))
+    /// Returns the error for an operation that the backend does not support.
+    pub(crate) fn unsupported(operation: &str) -> Self {
+        Self::new(ErrorKind::Unsupported, format!("this backend does not support {operation}"))
     }
 
     /// Returns the error's kind.

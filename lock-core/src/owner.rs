@@ -23,8 +23,8 @@ impl OwnerId {
         Self(u128::from_le_bytes(bytes))
     }
 
-    /// Many at once, which takes as long as one. They must not be used after a fork, since both processes would use
-    /// them.
+    /// Generates a batch of IDs, which takes as long as generating one. They must not be used after a fork, since both
+    /// processes would use them.
     pub(crate) fn random_many() -> [Self; 32] {
         let mut bytes = [[0; 16]; 32];
         getrandom::fill(bytes.as_flattened_mut()).expect("cannot get random bytes from the OS");
@@ -47,9 +47,11 @@ impl fmt::Debug for OwnerId {
 impl fmt::Display for OwnerId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Each request has an owner, and `{:032x}` is several times slower.
+        const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut digits = [0; 32];
-        for (pair, byte) in digits.as_chunks_mut().0.iter_mut().zip(self.0.to_be_bytes()) {
-            *pair = [byte >> 4, byte & 15].map(|digit| b"0123456789abcdef"[usize::from(digit)]);
+        let (pairs, _) = digits.as_chunks_mut();
+        for (pair, byte) in pairs.iter_mut().zip(self.0.to_be_bytes()) {
+            *pair = [HEX_DIGITS[usize::from(byte >> 4)], HEX_DIGITS[usize::from(byte & 0x0f)]];
         }
         f.write_str(std::str::from_utf8(&digits).map_err(|_| fmt::Error)?)
     }
@@ -59,10 +61,13 @@ impl FromStr for OwnerId {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let digits = Some(text).filter(|text| text.len() == 32 && !text.starts_with('+'));
-        digits.and_then(|digits| u128::from_str_radix(digits, 16).ok()).map(Self).ok_or_else(|| {
-            Error::new(ErrorKind::Unexpected, format!("invalid owner ID {text:?}: expected 32 hexadecimal digits"))
-        })
+        let invalid =
+            || Error::new(ErrorKind::Unexpected, format!("invalid owner ID {text:?}: expected 32 hexadecimal digits"));
+        // `from_str_radix` would accept a leading plus sign.
+        if text.len() != 32 || text.starts_with('+') {
+            return Err(invalid());
+        }
+        u128::from_str_radix(text, 16).map(Self).map_err(|_| invalid())
     }
 }
 

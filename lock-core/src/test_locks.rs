@@ -79,11 +79,11 @@ struct State {
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
-    /// The call fails and does nothing.
+    /// The call fails without taking effect.
     Fail(ErrorKind),
-    /// The call does its work, and its answer is lost.
+    /// The call takes effect, but its response is lost.
     LoseReply,
-    /// The call does its work, and answers only after this time.
+    /// The call takes effect, but responds only after this delay.
     Delay(Duration),
 }
 
@@ -119,7 +119,7 @@ impl TestLocks {
     ///
     /// Dropping the future releases the lock.
     pub async fn hold_elsewhere(&self, name: &str) -> crate::LockGuard {
-        let guard = self.elsewhere().lock(name).try_acquire().await;
+        let guard = self.fault_free_client().lock(name).try_acquire().await;
         guard.expect("invalid lock name").unwrap_or_else(|| panic!("lock {name:?} is already held"))
     }
 
@@ -134,7 +134,7 @@ impl TestLocks {
     ///
     /// Dropping the future releases the lock.
     pub async fn hold_shared_elsewhere(&self, name: &str) -> crate::LockGuard {
-        let guard = self.elsewhere().lock(name).shared().try_acquire().await;
+        let guard = self.fault_free_client().lock(name).shared().try_acquire().await;
         guard.expect("invalid lock name").unwrap_or_else(|| panic!("lock {name:?} has a writer"))
     }
 
@@ -149,7 +149,7 @@ impl TestLocks {
     ///
     /// Dropping the future releases the permit.
     pub async fn hold_permit_elsewhere(&self, name: &str, permits: usize) -> Permit {
-        let permit = self.elsewhere().semaphore(name, permits).try_acquire().await;
+        let permit = self.fault_free_client().semaphore(name, permits).try_acquire().await;
         permit.expect("invalid semaphore").unwrap_or_else(|| panic!("all permits of semaphore {name:?} are held"))
     }
 
@@ -163,7 +163,9 @@ impl TestLocks {
     ///
     /// The future completes on its first poll.
     pub async fn evict_permit(&self, name: &str, slot: usize) {
-        self.evict(self.elsewhere().semaphore(name, Semaphore::MAX_PERMITS).slot(slot).name()).await;
+        let client = self.fault_free_client();
+        let semaphore = client.semaphore(name, Semaphore::MAX_PERMITS);
+        self.evict(semaphore.slot(slot).name()).await;
     }
 
     /// Removes a lock's grants, as if the service had lost them. The holders are notified, unless [`Op::Watch`] is
@@ -205,7 +207,8 @@ impl TestLocks {
     /// Clears all pending faults and resumes hanging calls.
     pub fn heal(&self) {
         let mut state = lock(&self.faults.state);
-        (state.planned, state.hanging) = Default::default();
+        state.planned.clear();
+        state.hanging.clear();
         drop(state);
         self.faults.healed.notify_waiters();
     }
@@ -215,7 +218,7 @@ impl TestLocks {
         lock(&self.faults.state).calls.get(&op).copied().unwrap_or_default()
     }
 
-    fn elsewhere(&self) -> LockClient {
+    fn fault_free_client(&self) -> LockClient {
         let builder = LockClient::builder(self.memory.clone()).clock(self.clock.clone()).label("elsewhere");
         builder.on_runtime(Handle::current()).build()
     }
@@ -224,14 +227,14 @@ impl TestLocks {
         lock(&self.faults.state).planned.entry(op).or_default().push_back(fault);
     }
 
-    /// Counts a call, and lets happen to it what was ordered.
-    async fn through<T>(&self, op: Op, call: impl Future<Output = Result<T>>) -> Result<T> {
+    /// Counts a call, and runs it with the faults that are planned for `op`.
+    async fn intercept<T>(&self, op: Op, call: impl Future<Output = Result<T>>) -> Result<T> {
         let fault = {
             let mut state = lock(&self.faults.state);
             *state.calls.entry(op).or_default() += 1;
             state.planned.get_mut(&op).and_then(VecDeque::pop_front)
         };
-        self.while_hanging(op).await;
+        self.wait_while_hanging(op).await;
         match fault {
             None => call.await,
             Some(Fault::Fail(kind)) => Err(Error::new(kind, format!("injected fault: {op:?} failed"))),
@@ -240,14 +243,14 @@ impl TestLocks {
                 Err(Error::new(ErrorKind::Unavailable, format!("injected fault: the response to {op:?} was lost")))
             }
             Some(Fault::Delay(delay)) => {
-                let answer = call.await;
+                let response = call.await;
                 tokio::time::sleep(delay).await;
-                answer
+                response
             }
         }
     }
 
-    async fn while_hanging(&self, op: Op) {
+    async fn wait_while_hanging(&self, op: Op) {
         loop {
             let mut healed = std::pin::pin!(self.faults.healed.notified());
             healed.as_mut().enable();
@@ -259,8 +262,6 @@ impl TestLocks {
     }
 }
 
-impl Faults {}
-
 impl Default for TestLocks {
     fn default() -> Self {
         Self::new()
@@ -268,34 +269,34 @@ impl Default for TestLocks {
 }
 
 #[async_trait]
-#[deny(clippy::missing_trait_methods, reason = "a default would stand in for what it forwards to")]
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the backend's own method")]
 impl Backend for TestLocks {
     fn capabilities(&self) -> Capabilities {
         self.memory.capabilities()
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        self.through(Op::TryAcquire, self.memory.try_acquire(claim)).await
+        self.intercept(Op::TryAcquire, self.memory.try_acquire(claim)).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
-        self.through(Op::TryAcquire, self.memory.try_acquire_shared(claim)).await
+        self.intercept(Op::TryAcquire, self.memory.try_acquire_shared(claim)).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.through(Op::Extend, self.memory.extend(claim)).await
+        self.intercept(Op::Extend, self.memory.extend(claim)).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        self.through(Op::Release, self.memory.release(claim)).await
+        self.intercept(Op::Release, self.memory.release(claim)).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        self.through(Op::Inspect, self.memory.inspect(name)).await
+        self.intercept(Op::Inspect, self.memory.inspect(name)).await
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.through(Op::Inspect, self.memory.holders(name)).await
+        self.intercept(Op::Inspect, self.memory.holders(name)).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
@@ -303,8 +304,8 @@ impl Backend for TestLocks {
             self.memory.watch(claim, what).await;
             Ok(())
         };
-        // A watch can't fail, so it returns.
-        let _ = self.through(Op::Watch, watch).await;
+        // A watch cannot report an error, so an injected failure only makes it return.
+        let _ = self.intercept(Op::Watch, watch).await;
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
@@ -312,32 +313,32 @@ impl Backend for TestLocks {
             self.memory.watch_holder(name, seen).await;
             Ok(())
         };
-        let _ = self.through(Op::WatchHolder, watch).await;
+        let _ = self.intercept(Op::WatchHolder, watch).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.through(Op::ForceRelease, self.memory.force_release(name, only)).await
+        self.intercept(Op::ForceRelease, self.memory.force_release(name, only)).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        self.through(Op::List, self.memory.list(prefix, after)).await
+        self.intercept(Op::List, self.memory.list(prefix, after)).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.through(Op::Inspect, self.memory.queued_claims(name)).await
+        self.intercept(Op::Inspect, self.memory.queued_claims(name)).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         let op = if to == 0 { Op::ReadWatermark } else { Op::RaiseWatermark };
-        self.through(op, self.memory.raise_watermark(name, to)).await
+        self.intercept(op, self.memory.raise_watermark(name, to)).await
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
-        self.through(Op::ClearWatermark, self.memory.clear_watermark(name)).await
+        self.intercept(Op::ClearWatermark, self.memory.clear_watermark(name)).await
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        self.through(Op::List, self.memory.list_watermarks(after)).await
+        self.intercept(Op::List, self.memory.list_watermarks(after)).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {

@@ -27,9 +27,13 @@ impl FencingToken {
     ///
     /// [`ErrorKind::Unexpected`] if `token` is 0 or greater than [`MAX`](Self::MAX).
     pub fn new(token: u64) -> Result<Self> {
-        NonZeroU64::new(token).map(Self).filter(|token| *token <= Self::MAX).ok_or_else(|| {
-            Error::new(ErrorKind::Unexpected, format!("invalid fencing token {token}: expected 1 to {}", Self::MAX))
-        })
+        match NonZeroU64::new(token) {
+            Some(number) if token <= Self::MAX.as_u64() => Ok(Self(number)),
+            _ => {
+                let message = format!("invalid fencing token {token}: expected 1 to {}", Self::MAX);
+                Err(Error::new(ErrorKind::Unexpected, message))
+            }
+        }
     }
 
     /// Checks that this token is greater than `above`, the highest token seen so far.
@@ -38,16 +42,15 @@ impl FencingToken {
     ///
     /// [`ErrorKind::TokenRegression`] if it is not. The service may have lost data or been restored from a backup.
     pub fn check_rise(self, above: Option<Self>) -> Result<()> {
-        match above.filter(|above| self <= *above) {
-            None => Ok(()),
-            Some(above) => {
-                let message = format!(
-                    "fencing token went backwards (got {self}, already saw {above}); the service may have lost data \
-                     or been restored from a backup"
-                );
-                Err(Error::new(ErrorKind::TokenRegression, message))
-            }
+        let Some(above) = above else { return Ok(()) };
+        if self > above {
+            return Ok(());
         }
+        let message = format!(
+            "fencing token went backwards (got {self}, already saw {above}); the service may have lost data or been \
+             restored from a backup"
+        );
+        Err(Error::new(ErrorKind::TokenRegression, message))
     }
 
     /// Returns the token as an unsigned integer.

@@ -22,7 +22,7 @@ pub fn report_progress() {
     let _ = SCOPE.try_with(CallScope::report_progress);
 }
 
-/// When one call has started, or last reported progress.
+/// The time at which a call started or last reported progress.
 #[derive(Debug)]
 pub(crate) struct Progress {
     clock: Clock,
@@ -37,6 +37,10 @@ impl Progress {
 
     pub(crate) fn last(&self) -> BootTime {
         *lock(&self.last)
+    }
+
+    fn idle_time(&self) -> Duration {
+        self.clock.now().since(self.last())
     }
 
     pub(crate) fn report(&self) {
@@ -74,10 +78,10 @@ impl CallScope {
         SCOPE.try_with(|scope| scope.min_timeout).unwrap_or_default()
     }
 
-    /// Returns the time since the call of this task has started, or last reported progress.
+    /// Returns the time since this task's call started or last reported progress.
     pub fn idle_time() -> Option<Duration> {
-        let idle_time = |scope: &Self| scope.calls.iter().map(|call| call.clock.now().since(call.last())).min();
-        SCOPE.try_with(idle_time).ok().flatten()
+        let shortest_idle_time = |scope: &Self| scope.calls.iter().map(|call| call.idle_time()).min();
+        SCOPE.try_with(shortest_idle_time).unwrap_or_default()
     }
 
     /// Runs `requests` for these calls.
@@ -87,7 +91,9 @@ impl CallScope {
 
     /// Restarts the timeouts of these calls.
     pub fn report_progress(&self) {
-        self.calls.iter().for_each(|call| call.report());
+        for call in &self.calls {
+            call.report();
+        }
     }
 }
 

@@ -128,8 +128,8 @@ impl Capabilities {
 
     /// Returns the maximum lifetime of a grant with this TTL, if it is not extended.
     pub fn longest_life(&self, ttl: Duration) -> Duration {
-        let share = ttl.saturating_mul(self.expiry_slack_percent) / 100;
-        ttl.saturating_add(share).saturating_add(self.expiry_slack)
+        let proportional_slack = ttl.saturating_mul(self.expiry_slack_percent) / 100;
+        ttl.saturating_add(proportional_slack).saturating_add(self.expiry_slack)
     }
 
     /// Returns the client's [takeover delay](crate::LockClientBuilder::takeover_delay), if it has one.
@@ -194,8 +194,9 @@ impl serde::Serialize for Capabilities {
     }
 }
 
-/// An enum of [`Capabilities`]. Each value has one word for tables, settings and JSON, and a meaning in a sentence.
-macro_rules! words {
+/// Defines an enum for a field of [`Capabilities`]. Each variant has a one-word name for tables, settings and JSON, and
+/// a sentence that describes it.
+macro_rules! capability_enum {
     ($(#[$attribute:meta])+ $name:ident { $($variant:ident => $word:literal, $meaning:literal;)+ }) => {
         $(#[$attribute])+
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -231,7 +232,7 @@ macro_rules! words {
     };
 }
 
-words! {
+capability_enum! {
     /// The scope of mutual exclusion, ordered from narrowest to widest.
     #[derive(PartialOrd, Ord)]
     Scope {
@@ -241,7 +242,7 @@ words! {
     }
 }
 
-words! {
+capability_enum! {
     /// The clock that expires a grant that is not extended.
     ExpiryClock {
         ServerMonotonic => "server-monotonic", "Locks expire by the service's monotonic clock.";
@@ -250,7 +251,7 @@ words! {
     }
 }
 
-words! {
+capability_enum! {
     /// Whether a TTL applies to a claim or to a session.
     TtlPer {
         Claim => "claim", "Each claim has its own TTL.";
@@ -259,7 +260,7 @@ words! {
     }
 }
 
-words! {
+capability_enum! {
     /// Whether the TTL of a held lock can change.
     TtlChange {
         Any => "any", "An extension can change the TTL of a held lock.";
@@ -267,7 +268,7 @@ words! {
     }
 }
 
-words! {
+capability_enum! {
     /// The conditions under which fencing tokens keep increasing. The values are distinct guarantees, not a ranking.
     Fencing {
         BestEffort => "best-effort", "Fencing tokens keep increasing as long as the service's data is not lost or \
@@ -278,7 +279,8 @@ words! {
             ahead.";
         Durable => "durable", "Fencing tokens keep increasing across restarts, because each is written to disk before \
             it is issued.";
-        Quorum => "quorum", "Fencing tokens keep increasing if a minority of the servers fail or restart without their data.";
+        Quorum => "quorum", "Fencing tokens keep increasing if a minority of the servers fail or restart without \
+            their data.";
         Consensus => "consensus", "Fencing tokens keep increasing across any failure that the service's replicated \
             on-disk log survives.";
         DurableClockAssisted => "durable-clock-assisted", "Fencing tokens keep increasing across restarts, because \
@@ -287,7 +289,7 @@ words! {
     }
 }
 
-words! {
+capability_enum! {
     /// The order in which waiting clients acquire a lock.
     Order {
         None => "none", "Waiters acquire the lock in no particular order.";
@@ -295,7 +297,7 @@ words! {
     }
 }
 
-words! {
+capability_enum! {
     /// How a client detects a change at the service.
     Notice {
         Poll => "poll", "The client detects the change by polling.";
@@ -303,7 +305,7 @@ words! {
     }
 }
 
-words! {
+capability_enum! {
     /// The state that survives a restart of a service, ordered from least to most.
     #[derive(PartialOrd, Ord)]
     Restart {

@@ -10,7 +10,7 @@ use crate::{
     report_progress,
 };
 
-/// The start of a test lock's name, which 32 hexadecimal digits follow.
+/// The prefix of a test lock's name. It is followed by 32 hexadecimal digits.
 pub(crate) const TRIAL_PREFIX: &str = "trial of ";
 
 /// One owner's request for a lock, together with its current state. It is passed to every call for that acquisition.
@@ -49,7 +49,7 @@ pub struct Claim {
     pub place: Option<Place>,
     /// When the claim was created, by this host's wall clock.
     pub(crate) created: SystemTime,
-    /// Not derived from the name, which an application could also choose.
+    /// Whether this is a claim on a test lock. The name does not prove that, since an application could choose it too.
     pub(crate) is_trial: bool,
 }
 
@@ -83,7 +83,7 @@ impl Claim {
     /// [lock delay](crate::Capabilities::has_lock_delay).
     pub fn on_trial() -> Self {
         let name = LockName::new(format!("{TRIAL_PREFIX}{}", OwnerId::random())).expect("the name is valid");
-        // A short ttl, in case it can't be given back.
+        // The TTL is short, in case the release fails.
         Self { is_trial: true, ..Self::new(name, Duration::from_secs(10)) }
     }
 
@@ -116,29 +116,35 @@ impl Claim {
     /// The backend's error if a call fails, or [`Unavailable`](ErrorKind::Unavailable) if the lock was not granted or
     /// was lost immediately.
     pub async fn try_out(&self, backend: &dyn Backend) -> Result<()> {
-        let (mut granted, mut claim) = (false, self.clone());
-        if let Attempt::Granted(grant) = self.try_acquire_on(backend).await? {
-            (granted, claim.token, claim.place) = (true, Some(grant.token), grant.place);
-        }
+        let mut claim = self.clone();
+        let was_granted = match self.try_acquire_on(backend).await? {
+            Attempt::Granted(grant) => {
+                claim.token = Some(grant.token);
+                claim.place = grant.place;
+                true
+            }
+            Attempt::Contended(_) => false,
+        };
         report_progress();
-        // To a longer ttl than it has, or there would be nothing to do.
+
+        // Request a longer TTL, because the backend might otherwise have nothing to do.
         let mut longer = claim.clone();
         longer.ttl *= 2;
-        let extended = match backend.extend(&longer).await {
-            Ok(Extension::Extended { place, .. }) => {
-                claim.place = place;
-                Ok(true)
-            }
-            Ok(Extension::Lost) => Ok(false),
-            Err(error) => Err(error),
-        };
-        if extended.is_ok() {
+        let extension = backend.extend(&longer).await;
+        if let Ok(Extension::Extended { place, .. }) = &extension {
+            claim.place.clone_from(place);
+        }
+        if extension.is_ok() {
             report_progress();
         }
-        // Even if it could not be extended.
-        let released = backend.release(&claim).await? == Release::Released;
-        if granted && extended? && released {
-            return Ok(());
+
+        // Release the lock even if the extension failed.
+        let was_released = backend.release(&claim).await? == Release::Released;
+        if was_granted {
+            let was_extended = extension? != Extension::Lost;
+            if was_extended && was_released {
+                return Ok(());
+            }
         }
         // Another program may have deleted all keys, for example.
         Err(Error::new(ErrorKind::Unavailable, "the preflight test lock was not granted or was lost immediately"))
@@ -198,8 +204,8 @@ impl About {
         Self::of(std::process::id())
     }
 
-    /// Returns whether a grant that has this time in storage should get that of `latest`. The time is shown in seconds,
-    /// so a shorter wait is not worth a write.
+    /// Returns whether a grant's stored `since` should be updated to that of `latest`. The time is shown in seconds, so
+    /// a smaller difference is not worth a write.
     #[doc(hidden)]
     pub fn is_outdated_by(&self, latest: &Self) -> bool {
         latest.since.duration_since(self.since).is_ok_and(|wait| wait >= Duration::from_secs(1))
@@ -207,7 +213,7 @@ impl About {
 
     pub(crate) fn of(pid: u32) -> Self {
         static HOST: Lazy<String> = Lazy::new(|| {
-            // If it has none, there are still pid and label.
+            // Without a host name, the process ID and the label still identify the holder.
             #[cfg(unix)]
             let host = nix::unistd::gethostname().ok();
             #[cfg(not(unix))]
@@ -223,12 +229,15 @@ impl fmt::Display for About {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let since = self.since.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
         write!(f, "{since} {} ", self.pid)?;
-        // Host names have no blanks, but the kernel allows them.
-        self.host
-            .split(' ')
-            .enumerate()
-            .try_for_each(|(i, part)| write!(f, "{}{part}", if i == 0 { "" } else { "_" }))?;
-        self.label.as_ref().map_or(Ok(()), |label| write!(f, " {label}"))
+        // A valid host name has no spaces, but the kernel allows them.
+        for (i, part) in self.host.split(' ').enumerate() {
+            let separator = if i == 0 { "" } else { "_" };
+            write!(f, "{separator}{part}")?;
+        }
+        if let Some(label) = &self.label {
+            write!(f, " {label}")?;
+        }
+        Ok(())
     }
 }
 
@@ -237,21 +246,21 @@ impl FromStr for About {
     type Err = Error;
 
     fn from_str(line: &str) -> Result<Self> {
-        let mut words = line.splitn(4, ' ');
-        let mut read = || {
-            let since = Duration::from_millis(words.next()?.parse().ok()?);
-            Some(Self {
-                since: SystemTime::UNIX_EPOCH.checked_add(since)?,
-                pid: words.next()?.parse().ok()?,
-                host: words.next()?.to_owned().into(),
-                label: words.next().map(str::to_owned),
-            })
-        };
-        read().ok_or_else(|| {
+        parse_about(line).ok_or_else(|| {
             let message = format!("invalid holder information {line:?}: expected a timestamp, process ID and host");
             Error::new(ErrorKind::Unexpected, message)
         })
     }
+}
+
+fn parse_about(line: &str) -> Option<About> {
+    let mut words = line.splitn(4, ' ');
+    let since_millis = words.next()?.parse().ok()?;
+    let since = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(since_millis))?;
+    let pid = words.next()?.parse().ok()?;
+    let host = Cow::Owned(words.next()?.to_owned());
+    let label = words.next().map(str::to_owned);
+    Some(About { label, host, pid, since })
 }
 
 /// A backend-specific handle for a claim's state at the service, such as a znode path or a lease ID.

@@ -88,10 +88,17 @@ impl Finding {
     /// Converts a [`Refused`](Level::Refused) finding into the error that fails the connection, with the consequence
     /// and remedy appended. Returns `None` for other levels.
     pub fn into_error(self) -> Option<Error> {
-        (self.level == Level::Refused)
-            .then(|| self.error.unwrap_or_else(|| Error::new(ErrorKind::Denied, self.found)))
-            .map(|error| if self.consequence.is_empty() { error } else { error.followed_by(": ", &self.consequence) })
-            .map(|error| if self.remedy.is_empty() { error } else { error.followed_by("; ", &self.remedy) })
+        if self.level != Level::Refused {
+            return None;
+        }
+        let mut error = self.error.unwrap_or_else(|| Error::new(ErrorKind::Denied, self.found));
+        if !self.consequence.is_empty() {
+            error = error.followed_by(": ", &self.consequence);
+        }
+        if !self.remedy.is_empty() {
+            error = error.followed_by("; ", &self.remedy);
+        }
+        Some(error)
     }
 }
 

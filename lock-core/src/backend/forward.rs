@@ -10,7 +10,7 @@ use crate::{
 
 /// Forwards every call, so that an `Arc<dyn Backend>` chosen at run time can be used as a backend.
 #[async_trait]
-#[deny(clippy::missing_trait_methods, reason = "a default would stand in for what it forwards to")]
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the backend's own method")]
 impl<B: Backend + ?Sized> Backend for Arc<B> {
     fn capabilities(&self) -> Capabilities {
         (**self).capabilities()

@@ -69,7 +69,8 @@ impl Holder {
         self.label.clone_from(&about.label);
         self.host = Some(about.host.to_string());
         self.pid = Some(about.pid);
-        self.since = Some(about.since).filter(|since| *since < SystemTime::UNIX_EPOCH + END_OF_CALENDAR);
+        let is_in_calendar = about.since < SystemTime::UNIX_EPOCH + END_OF_CALENDAR;
+        self.since = if is_in_calendar { Some(about.since) } else { None };
         self
     }
 

@@ -15,8 +15,8 @@ use crate::{
     Result, Scope, Watching,
 };
 
-/// How long a released claim is remembered if it was unsure, so that a late call of it does nothing.
-const DEAD_MARK: Duration = Duration::from_secs(15 * 60);
+/// How long the tombstone of a released `unsure` claim is kept, so that a delayed call for that claim has no effect.
+const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
 
 /// An in-process backend, and the reference implementation of the [contract](crate::contract).
 ///
@@ -31,13 +31,12 @@ pub struct MemoryBackend {
 #[derive(Default)]
 struct Locks {
     by_name: BTreeMap<LockName, Slot>,
-    dead: HashSet<OwnerId>,
-    /// The same in the order in which they were marked, and may be forgotten.
-    dead_until: VecDeque<(BootTime, OwnerId)>,
-    /// One counter for all names: its tokens are unique and rise, and nothing has to be kept for a name that nobody
-    /// uses.
+    tombstones: HashSet<OwnerId>,
+    /// When each tombstone expires, oldest first.
+    tombstone_expiries: VecDeque<(BootTime, OwnerId)>,
+    /// One counter for all names. Its tokens are unique and increasing, and an unused name needs no state.
     last_token: u64,
-    /// For the observers of free locks, which have no slot.
+    /// Notifies the observers of free locks, which have no slot.
     next_grant: Option<Arc<Notify>>,
     watermarks: BTreeMap<LockName, u64>,
 }
@@ -47,7 +46,7 @@ struct Slot {
     /// Sorted by token.
     grants: Vec<Granted>,
     queue: VecDeque<Queued>,
-    /// For those who watch this name, once there is one.
+    /// Notifies the watches of this name. The first watch creates it.
     changed: Option<Arc<Notify>>,
 }
 
@@ -55,7 +54,7 @@ struct Granted {
     claim: Claim,
     token: FencingToken,
     until: BootTime,
-    /// For the holder's watch, which the releases of other readers do not concern.
+    /// Notifies only this holder's watch, so that the releases of other readers do not wake it.
     ended: Option<Arc<Notify>>,
 }
 
@@ -77,12 +76,12 @@ impl MemoryBackend {
         Self { clock, locks: Arc::default() }
     }
 
-    /// The locks as they are now, without those that have expired.
+    /// Locks the state and removes expired tombstones. Also returns the current time.
     fn locks(&self) -> (MutexGuard<'_, Locks>, BootTime) {
         let mut locks = lock(&self.locks);
         let now = self.clock.now();
-        while let Some((_, owner)) = pop_front_if(&mut locks.dead_until, |(until, _)| *until <= now) {
-            locks.dead.remove(&owner);
+        while let Some((_, owner)) = pop_front_if(&mut locks.tombstone_expiries, |(until, _)| *until <= now) {
+            locks.tombstones.remove(&owner);
         }
         (locks, now)
     }
@@ -95,7 +94,7 @@ impl Locks {
         Ok(token)
     }
 
-    /// What is known of a name now.
+    /// Returns the slot of `name` without its expired grants and queue entries. Creates it if necessary.
     fn slot(&mut self, name: &LockName, now: BootTime) -> &mut Slot {
         let slot = self.by_name.entry(name.clone()).or_default();
         slot.grants.retain(|granted| granted.until > now);
@@ -103,9 +102,28 @@ impl Locks {
         slot
     }
 
-    fn forget_if_empty(&mut self, name: &LockName) {
+    /// Grants the lock to `claim`, and removes the claim's queue entry if it has one.
+    fn grant(&mut self, claim: &Claim, queue_position: Option<usize>, now: BootTime) -> Result<FencingToken> {
+        let token = self.next_token(claim.above)?;
+        let slot = self.slot(&claim.name, now);
+        if let Some(position) = queue_position {
+            slot.queue.remove(position);
+        }
+        if claim.mode == Mode::Exclusive {
+            // A push would allocate room for four.
+            slot.grants.reserve_exact(1);
+        }
+        slot.grants.push(Granted { claim: claim.clone(), token, until: now + claim.ttl, ended: None });
+        if let Some(observers) = self.next_grant.take() {
+            observers.notify_waiters();
+        }
+        Ok(token)
+    }
+
+    fn remove_if_empty(&mut self, name: &LockName) {
         if self.by_name.get(name).is_some_and(|slot| slot.grants.is_empty() && slot.queue.is_empty()) {
-            self.by_name.remove(name).expect("it was there").has_changed();
+            let slot = self.by_name.remove(name).expect("the slot exists");
+            slot.notify_watches();
         }
     }
 }
@@ -117,20 +135,22 @@ impl Slot {
 
     /// Returns whether no holder and no earlier waiter conflicts with `claim`.
     fn is_available_to(&self, claim: &Claim) -> bool {
-        let ahead = self.queue.iter().take_while(|queued| queued.owner != claim.owner).map(|queued| queued.mode);
         // All grants have the same mode.
-        let held = self.grants.first().map(|granted| granted.claim.mode);
-        !held.into_iter().chain(ahead).any(|mode| mode.conflicts_with(claim.mode))
+        if self.grants.first().is_some_and(|granted| granted.claim.mode.conflicts_with(claim.mode)) {
+            return false;
+        }
+        let mut ahead = self.queue.iter().take_while(|queued| queued.owner != claim.owner);
+        !ahead.any(|queued| queued.mode.conflicts_with(claim.mode))
     }
 
     fn end_grants(&mut self, should_end: impl Fn(&Granted) -> bool) -> Release {
         let count = self.grants.len();
         self.grants.retain(|granted| !should_end(granted));
-        self.has_changed();
+        self.notify_watches();
         if self.grants.len() < count { Release::Released } else { Release::NotHeld }
     }
 
-    fn has_changed(&self) {
+    fn notify_watches(&self) {
         if let Some(changed) = &self.changed {
             changed.notify_waiters();
         }
@@ -158,7 +178,7 @@ impl Backend for MemoryBackend {
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         let (mut locks, now) = self.locks();
-        if locks.dead.contains(&claim.owner) {
+        if locks.tombstones.contains(&claim.owner) {
             return Err(Error::new(ErrorKind::Unexpected, "this claim was already released; retry with a new owner"));
         }
         let until = now + claim.ttl;
@@ -169,22 +189,9 @@ impl Backend for MemoryBackend {
         }
         let position = slot.queue.iter().position(|queued| queued.owner == claim.owner);
         if slot.is_available_to(claim) {
-            let token = locks.next_token(claim.above);
-            if let Ok(token) = token {
-                let slot = locks.slot(&claim.name, now);
-                if let Some(position) = position {
-                    slot.queue.remove(position);
-                }
-                if claim.mode == Mode::Exclusive {
-                    // A push would allocate room for four.
-                    slot.grants.reserve_exact(1);
-                }
-                slot.grants.push(Granted { claim: claim.clone(), token, until, ended: None });
-                if let Some(observers) = locks.next_grant.take() {
-                    observers.notify_waiters();
-                }
-            }
-            locks.forget_if_empty(&claim.name);
+            let token = locks.grant(claim, position, now);
+            // The slot may be empty if the tokens have run out.
+            locks.remove_if_empty(&claim.name);
             return Ok(Attempt::Granted(Grant::new(token?, until.since(now))));
         }
         let mut contention = Contention::new();
@@ -220,33 +227,36 @@ impl Backend for MemoryBackend {
             }
             None => Extension::Lost,
         };
-        locks.forget_if_empty(&claim.name);
+        locks.remove_if_empty(&claim.name);
         Ok(extension)
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
         let (mut locks, now) = self.locks();
-        if claim.unsure && locks.dead.insert(claim.owner) {
-            locks.dead_until.push_back((now + DEAD_MARK, claim.owner));
+        if claim.unsure {
+            let is_new = locks.tombstones.insert(claim.owner);
+            if is_new {
+                locks.tombstone_expiries.push_back((now + TOMBSTONE_TTL, claim.owner));
+            }
         }
         let slot = locks.slot(&claim.name, now);
         slot.queue.retain(|queued| queued.owner != claim.owner);
         let released = slot.end_grants(|granted| granted.claim.owner == claim.owner);
-        locks.forget_if_empty(&claim.name);
+        locks.remove_if_empty(&claim.name);
         Ok(released)
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         let (mut locks, now) = self.locks();
         let holder = locks.slot(name, now).grants.first().map(|granted| granted.holder(now));
-        locks.forget_if_empty(name);
+        locks.remove_if_empty(name);
         Ok(holder)
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
         let (mut locks, now) = self.locks();
         let holders = locks.slot(name, now).grants.iter().map(|granted| granted.holder(now)).collect();
-        locks.forget_if_empty(name);
+        locks.remove_if_empty(name);
         Ok(holders)
     }
 
@@ -260,12 +270,15 @@ impl Backend for MemoryBackend {
                     Watching::Turn => {
                         let is_queued = slot.queue.iter().any(|queued| queued.owner == claim.owner);
                         let has_to_wait = (is_queued || !claim.may_queue) && !slot.is_available_to(claim);
-                        has_to_wait.then_some(&mut slot.changed)
+                        if has_to_wait { Some(&mut slot.changed) } else { None }
                     }
                 };
-                let Some(changed) = changed else { return locks.forget_if_empty(&claim.name) };
-                // Armed before anybody else can change the name. A name that is watched is held or queued for, so its
-                // entry stays.
+                let Some(changed) = changed else {
+                    locks.remove_if_empty(&claim.name);
+                    return;
+                };
+                // Subscribe before the mutex is unlocked, so that no change is missed. A watched name has a holder or a
+                // waiter, so its slot is not removed.
                 Arc::clone(changed.get_or_insert_default()).notified_owned()
             };
             changed.await;
@@ -277,7 +290,7 @@ impl Backend for MemoryBackend {
             let changed = {
                 let (mut locks, now) = self.locks();
                 let owner = locks.slot(name, now).grants.first().map(|granted| granted.claim.owner.to_string());
-                locks.forget_if_empty(name);
+                locks.remove_if_empty(name);
                 if owner.as_ref() != seen.map(|seen| &seen.owner) {
                     return;
                 }
@@ -291,7 +304,7 @@ impl Backend for MemoryBackend {
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let (mut locks, now) = self.locks();
         let released = locks.slot(name, now).end_grants(|granted| only.is_none_or(|token| token == granted.token));
-        locks.forget_if_empty(name);
+        locks.remove_if_empty(name);
         Ok(released)
     }
 
@@ -310,7 +323,7 @@ impl Backend for MemoryBackend {
             Holder::new(name.clone(), queued.owner.to_string()).with_mode(queued.mode).with_about(&queued.about)
         });
         let claims = queue.collect();
-        locks.forget_if_empty(name);
+        locks.remove_if_empty(name);
         Ok(claims)
     }
 
@@ -324,12 +337,14 @@ impl Backend for MemoryBackend {
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
-        self.locks().0.watermarks.remove(name);
+        let (mut locks, _) = self.locks();
+        locks.watermarks.remove(name);
         Ok(())
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        Ok(names_after(self.locks().0.watermarks.keys().cloned(), after))
+        let (locks, _) = self.locks();
+        Ok(names_after(locks.watermarks.keys().cloned(), after))
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the crate of a lock service implements and uses.
+//! The `Backend` trait, and the types and helpers that a backend crate uses.
 
 mod call_scope;
 mod capabilities;
@@ -243,8 +243,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         false
     }
 
-    /// Returns what the backend has taken from its environment, once it has connected. A migration returns an item for
-    /// each of its two services, and any other backend at most one.
+    /// Returns the options that the backend has read from its environment, once it has connected. A migration returns
+    /// an item for each of its two services, and any other backend at most one.
     #[doc(hidden)]
     fn resolved_options(&self) -> Vec<ResolvedOptions> {
         Vec::new()
@@ -262,7 +262,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     }
 
     /// Returns whether a holder's watch can never delay a call, and returns by itself if its connection is replaced.
-    /// It then continues while a call is slow. This is no capability, since a wrapper that adds a limit forwards those.
+    /// It then continues while a call is slow. This is not a field of `Capabilities`, because a wrapper that adds a
+    /// limit forwards those unchanged.
     #[doc(hidden)]
     fn has_independent_watches(&self) -> bool {
         false

@@ -71,7 +71,10 @@ impl Namespaced {
 
     /// A listing starts after the prefix, so a later cursor that lacks it is past the end of the namespace.
     fn stored_cursor(&self, after: Option<&LockName>) -> Result<LockName> {
-        after.map_or_else(|| Ok(self.prefix.clone()), |after| self.stored_name(after))
+        match after {
+            Some(after) => self.stored_name(after),
+            None => Ok(self.prefix.clone()),
+        }
     }
 }
 

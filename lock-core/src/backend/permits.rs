@@ -19,9 +19,12 @@ pub async fn wait_for_permit(
     if needs_connection {
         limit += timeouts.connect_timeout;
     }
-    let Ok(Ok(permit)) = timeout(limit, permits.acquire()).await else {
+    let overloaded = || {
         let message = "overloaded: earlier calls have no response yet; the request was not sent";
-        return Err(Error::new(ErrorKind::Unavailable, message).without_effect());
+        Error::new(ErrorKind::Unavailable, message).without_effect()
     };
-    Ok(permit)
+    match timeout(limit, permits.acquire()).await {
+        Ok(acquired) => acquired.map_err(|_closed| overloaded()),
+        Err(_elapsed) => Err(overloaded()),
+    }
 }

@@ -1,4 +1,4 @@
-//! What a backend has taken from its environment.
+//! The options that a backend has read from its environment.
 
 /// The URL options with which another process reaches the same locks, whatever its variables and working directory are.
 /// They replace options of the same name, and contain no secret.

@@ -10,21 +10,40 @@ pub fn scrub(error: Error, secret: &str) -> Error {
     // `Error::new` has made the same replacement in the message.
     let secret = secret.replace(char::is_control, " ");
     let secret = secret.trim();
-    let prefix = (SIGNIFICANT_PREFIX..secret.len()).find_map(|end| secret.get(..end)).unwrap_or(secret);
+    if secret.is_empty() {
+        return error;
+    }
+    let prefix = significant_prefix(secret);
     let message = error.to_string();
     let mut scrubbed = String::new();
     let mut rest = message.as_str();
-    while let Some(start) = rest.find(prefix).filter(|_| !prefix.is_empty()) {
-        let (before, echo) = rest.split_at(start);
-        let length = echo.chars().zip(secret.chars()).take_while(|(a, b)| a == b).map(|(c, _)| c.len_utf8()).sum();
-        let (echo, after) = echo.split_at(length);
-        // Masking a short secret inside an ordinary word would reveal it.
+    while let Some(start) = rest.find(prefix) {
+        let (before, from_echo) = rest.split_at(start);
+        let (echo, after) = from_echo.split_at(common_prefix_len(from_echo, secret));
+        scrubbed.push_str(before);
         let is_in_word = before.ends_with(char::is_alphanumeric) || after.starts_with(char::is_alphanumeric);
-        scrubbed.extend([before, if is_in_word && length < SIGNIFICANT_PREFIX { echo } else { MASK }]);
+        if is_in_word && echo.len() < SIGNIFICANT_PREFIX {
+            // Masking a short secret inside an ordinary word would reveal it.
+            scrubbed.push_str(echo);
+        } else {
+            scrubbed.push_str(MASK);
+        }
         rest = after;
     }
     scrubbed.push_str(rest);
     if scrubbed == message { error } else { error.reworded(scrubbed) }
+}
+
+/// Returns the shortest prefix that has at least [`SIGNIFICANT_PREFIX`] bytes and ends at a character boundary, or all
+/// of a shorter secret.
+fn significant_prefix(secret: &str) -> &str {
+    (SIGNIFICANT_PREFIX..secret.len()).find_map(|end| secret.get(..end)).unwrap_or(secret)
+}
+
+/// Returns the length in bytes of the characters that both strings start with.
+fn common_prefix_len(left: &str, right: &str) -> usize {
+    let equal_pairs = left.chars().zip(right.chars()).take_while(|(a, b)| a == b);
+    equal_pairs.map(|(c, _)| c.len_utf8()).sum()
 }
 
 #[cfg(test)]

@@ -20,17 +20,24 @@ impl OffsetTokens {
         Self { backend, offset }
     }
 
-    /// The claim as the service knows it. A token below the offset is not from this service.
-    fn there(&self, claim: &Claim) -> Claim {
-        let [token, above] = [claim.token, claim.above].map(|token| token.and_then(|token| self.token_there(token)));
+    /// Returns the claim with the service's own tokens. A token below the offset is not from this service.
+    fn service_claim(&self, claim: &Claim) -> Claim {
+        let token = claim.token.and_then(|token| self.service_token(token));
+        let above = claim.above.and_then(|token| self.service_token(token));
         Claim { token, above, ..claim.clone() }
     }
 
-    fn token_there(&self, token: FencingToken) -> Option<FencingToken> {
+    fn service_holder(&self, holder: &Holder) -> Holder {
+        Holder { token: holder.token.and_then(|token| self.service_token(token)), ..holder.clone() }
+    }
+
+    /// Subtracts the offset from a token that the client has seen.
+    fn service_token(&self, token: FencingToken) -> Option<FencingToken> {
         FencingToken::new(token.as_u64().checked_sub(self.offset)?).ok()
     }
 
-    fn token_here(&self, token: FencingToken) -> Result<FencingToken> {
+    /// Adds the offset to a token from the service.
+    fn client_token(&self, token: FencingToken) -> Result<FencingToken> {
         FencingToken::new(token.as_u64().saturating_add(self.offset)).map_err(|_| {
             let message = format!(
                 "fencing token {token} plus token_offset {} exceeds the maximum of {}; set a lower offset",
@@ -41,19 +48,19 @@ impl OffsetTokens {
         })
     }
 
-    fn holder_here(&self, mut holder: Holder) -> Holder {
-        holder.token = holder.token.and_then(|token| self.token_here(token).ok());
+    fn client_holder(&self, mut holder: Holder) -> Holder {
+        holder.token = holder.token.and_then(|token| self.client_token(token).ok());
         holder
     }
 
     async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let claim = self.there(claim);
+        let claim = self.service_claim(claim);
         match claim.try_acquire_on(&*self.backend).await? {
             Attempt::Granted(mut grant) => {
-                grant.token = match self.token_here(grant.token) {
+                grant.token = match self.client_token(grant.token) {
                     Ok(token) => token,
                     Err(error) => {
-                        // Otherwise the lock would stay until it ends by itself: after this error nobody gives it back.
+                        // The client sends no release after this error, so the lock would stay held until it expires.
                         let granted = Claim { token: Some(grant.token), place: grant.place, ..claim };
                         self.backend.release(&granted).await?;
                         return Err(error);
@@ -62,7 +69,7 @@ impl OffsetTokens {
                 Ok(Attempt::Granted(grant))
             }
             Attempt::Contended(mut contention) => {
-                contention.token = contention.token.and_then(|token| self.token_here(token).ok());
+                contention.token = contention.token.and_then(|token| self.client_token(token).ok());
                 Ok(Attempt::Contended(contention))
             }
         }
@@ -70,7 +77,7 @@ impl OffsetTokens {
 }
 
 #[async_trait]
-#[deny(clippy::missing_trait_methods, reason = "a default would stand in for what it forwards to")]
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the backend's own method")]
 impl Backend for OffsetTokens {
     fn capabilities(&self) -> Capabilities {
         self.backend.capabilities()
@@ -85,47 +92,46 @@ impl Backend for OffsetTokens {
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.backend.extend(&self.there(claim)).await
+        self.backend.extend(&self.service_claim(claim)).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        self.backend.release(&self.there(claim)).await
+        self.backend.release(&self.service_claim(claim)).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        Ok(self.backend.inspect(name).await?.map(|holder| self.holder_here(holder)))
+        Ok(self.backend.inspect(name).await?.map(|holder| self.client_holder(holder)))
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        Ok(self.backend.holders(name).await?.into_iter().map(|holder| self.holder_here(holder)).collect())
+        Ok(self.backend.holders(name).await?.into_iter().map(|holder| self.client_holder(holder)).collect())
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        self.backend.watch(&self.there(claim), what).await;
+        self.backend.watch(&self.service_claim(claim), what).await;
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        let there =
-            |seen: &Holder| Holder { token: seen.token.and_then(|token| self.token_there(token)), ..seen.clone() };
-        self.backend.watch_holder(name, seen.map(there).as_ref()).await;
+        let seen = seen.map(|seen| self.service_holder(seen));
+        self.backend.watch_holder(name, seen.as_ref()).await;
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        match only.map(|only| self.token_there(only)) {
-            None => self.backend.force_release(name, None).await,
-            // No holder has such a token here. `None` would mean any holder, which is a different request.
-            Some(None) => Ok(Release::NotHeld),
-            Some(only) => self.backend.force_release(name, only).await,
+        let Some(only) = only else { return self.backend.force_release(name, None).await };
+        match self.service_token(only) {
+            Some(token) => self.backend.force_release(name, Some(token)).await,
+            // No holder on this service has such a token. Passing `None` on would release any holder.
+            None => Ok(Release::NotHeld),
         }
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         let Page { items, next } = self.backend.list(prefix, after).await?;
-        Ok(Page { items: items.into_iter().map(|holder| self.holder_here(holder)).collect(), next })
+        Ok(Page { items: items.into_iter().map(|holder| self.client_holder(holder)).collect(), next })
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        Ok(self.backend.queued_claims(name).await?.into_iter().map(|claim| self.holder_here(claim)).collect())
+        Ok(self.backend.queued_claims(name).await?.into_iter().map(|claim| self.client_holder(claim)).collect())
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
@@ -204,7 +210,8 @@ mod tests {
         let store = MemoryBackend::new();
         let lock = client(&store, OFFSET).lock("a");
         let guard = lock.acquire().await.unwrap();
-        // Without its offset the second one would be the holder's, and the first one everybody's.
+        // Two traps: `OFFSET` minus the offset is no token, which must not match every holder. And 1 is the holder's
+        // token at the service.
         for other in [OFFSET, 1, OFFSET + 2] {
             let other = FencingToken::new(other).unwrap();
             assert_eq!(lock.force_release(Some(other)).await.unwrap(), Release::NotHeld);

@@ -14,10 +14,16 @@ pub fn names_after(names: impl IntoIterator<Item = LockName>, after: Option<&Loc
 ///
 /// [`Denied`](ErrorKind::Denied) for any other value, and for a number of 2^53 or more.
 pub fn parse_watermark(name: &LockName, stored: &[u8]) -> Result<u64> {
-    let digits = str::from_utf8(stored).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
-    let value = digits.and_then(|digits| digits.parse().ok()).filter(|value| *value <= FencingToken::MAX.as_u64());
-    value.ok_or_else(|| {
+    let invalid = || {
         let message = format!("the watermark of {name:?} is not a valid number; delete it with `lockctl reset`");
         Error::new(ErrorKind::Denied, message)
-    })
+    };
+    if !stored.iter().all(u8::is_ascii_digit) {
+        return Err(invalid());
+    }
+    let digits = str::from_utf8(stored).map_err(|_| invalid())?;
+    match digits.parse::<u64>() {
+        Ok(value) if value <= FencingToken::MAX.as_u64() => Ok(value),
+        _ => Err(invalid()),
+    }
 }

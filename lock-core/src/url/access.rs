@@ -32,9 +32,11 @@ impl Settings<'_> {
             (_, _, Some(_)) => {
                 Err(self.invalid("both a password and a credentials provider are set; keep one of them"))
             }
-            (Some(_), Some(_), _) => Err(self.invalid("both a password and password_file are set; keep one of them")),
-            (Some(password), None, _) => Ok(Some(Password::Given(password.clone()))),
-            (None, Some(file), _) => Ok(Some(Password::InFile(file.into()))),
+            (Some(_), Some(_), None) => {
+                Err(self.invalid("both a password and password_file are set; keep one of them"))
+            }
+            (Some(password), None, None) => Ok(Some(Password::Given(password.clone()))),
+            (None, Some(file), None) => Ok(Some(Password::InFile(file.into()))),
         }
     }
 
@@ -71,10 +73,10 @@ impl Settings<'_> {
             }
             servers.push(server);
         }
-        match servers.is_empty() {
-            true => Err(self.invalid("missing host; list all servers, as in //one,two,three")),
-            false => Ok(servers),
+        if servers.is_empty() {
+            return Err(self.invalid("missing host; list all servers, as in //one,two,three"));
         }
+        Ok(servers)
     }
 }
 

@@ -36,56 +36,110 @@ pub(super) enum Ambiguity {
 impl Ambiguity {
     /// Checks a path before it is percent-decoded.
     pub(super) fn in_path(path: &str, has_hosts: bool) -> Option<Self> {
-        let list = path.chars().find(|c| has_hosts && matches!(c, ',' | ';' | '，')).map(Self::HostList);
-        let url = path.contains("://").then_some(Self::SecondUrl);
-        Self::in_single_value(path, has_hosts).or(list).or(url).or_else(|| path.split('/').find_map(Self::blank))
+        if let Some(ambiguity) = Self::in_single_value(path, has_hosts) {
+            return Some(ambiguity);
+        }
+        if has_hosts && let Some(separator) = path.chars().find(|c| matches!(c, ',' | ';' | '，')) {
+            return Some(Self::HostList(separator));
+        }
+        if path.contains("://") {
+            return Some(Self::SecondUrl);
+        }
+        path.split('/').find_map(Self::find_blank)
     }
 
     /// Checks the value of an option before it is percent-decoded.
     pub(super) fn in_option(name: &str, value: &str) -> Option<Self> {
-        SINGLE_VALUED.contains(&name).then(|| Self::in_single_value(value, true)).flatten().or(Self::blank(value))
-    }
-
-    fn blank(text: &str) -> Option<Self> {
-        let space = (text.starts_with(' ') || text.ends_with(' ')).then_some(Self::Space);
-        text.chars().find(|c| is_invisible(*c)).map(Self::Invisible).or(space)
+        if SINGLE_VALUED.contains(&name) {
+            // An option gets the same checks as a path that follows hosts.
+            let has_hosts = true;
+            if let Some(ambiguity) = Self::in_single_value(value, has_hosts) {
+                return Some(ambiguity);
+            }
+        }
+        Self::find_blank(value)
     }
 
     fn in_single_value(text: &str, has_hosts: bool) -> Option<Self> {
-        Self::second_item(text, has_hosts).or_else(|| Self::at_ends(text)).or_else(|| Self::variable(text))
+        Self::find_second_item(text, has_hosts)
+            .or_else(|| Self::find_stray_punctuation(text))
+            .or_else(|| Self::find_variable(text))
     }
 
-    fn second_item(text: &str, has_hosts: bool) -> Option<Self> {
+    /// Finds an invisible character, or a leading or trailing space.
+    fn find_blank(text: &str) -> Option<Self> {
+        if let Some(invisible) = text.chars().find(|c| is_invisible(*c)) {
+            return Some(Self::Invisible(invisible));
+        }
+        if text.starts_with(' ') || text.ends_with(' ') {
+            return Some(Self::Space);
+        }
+        None
+    }
+
+    /// Finds an option or another location that follows a separator.
+    fn find_second_item(text: &str, has_hosts: bool) -> Option<Self> {
         let mut items = text.split(SEPARATORS);
         let first = items.next()?;
-        text.chars().filter(|c| SEPARATORS.contains(c)).zip(items).find_map(|(separator, item)| {
-            let word = item.split('/').next()?;
-            // `env=prod,team=a` is a single name.
-            let is_label = |name: &str| separator == ',' && first.contains('=') && !is_secret(name);
-            let is_option = word.split_once('=').is_some_and(|(name, _)| !is_label(name));
-            if is_option || (has_hosts && is_flag(word)) {
+        let separators = text.chars().filter(|c| SEPARATORS.contains(c));
+        for (separator, item) in separators.zip(items) {
+            let word = item.split_once('/').map_or(item, |(before_slash, _)| before_slash);
+
+            if let Some((name, _)) = word.split_once('=') {
+                // `env=prod,team=a` is a single name.
+                let is_label = separator == ',' && first.contains('=') && !is_secret(name);
+                if !is_label {
+                    return Some(Self::MisplacedOption(separator));
+                }
+            }
+            if has_hosts && is_flag(word) {
                 return Some(Self::MisplacedOption(separator));
             }
-            let is_location = word != item && (word.ends_with(':') || (word.is_empty() && separator != ' '));
+
+            let is_url = item.contains('/') && word.ends_with(':');
+            let is_absolute_path = item.starts_with('/') && separator != ' ';
+            if is_url || is_absolute_path {
+                return Some(Self::HostList(separator));
+            }
             let has_port = word.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
             let repeats_path = first.starts_with('/') && item.ends_with(first);
-            (is_location || (has_hosts && (has_port || repeats_path))).then_some(Self::HostList(separator))
-        })
+            if has_hosts && (has_port || repeats_path) {
+                return Some(Self::HostList(separator));
+            }
+        }
+        None
     }
 
-    fn at_ends(text: &str) -> Option<Self> {
-        match (text.chars().next()?, text.chars().next_back()?) {
-            (quote, _) | (_, quote) if QUOTES.contains(&quote) => Some(Self::Quote(quote)),
-            (_, last @ (',' | ';' | '&' | '?' | '\\')) => Some(Self::Stray(last)),
-            _ => text.ends_with(r"\n").then_some(Self::Stray('\\')),
+    /// Finds a quotation mark at either end, or a trailing separator or backslash escape.
+    fn find_stray_punctuation(text: &str) -> Option<Self> {
+        let first = text.chars().next()?;
+        let last = text.chars().next_back()?;
+        if QUOTES.contains(&first) {
+            Some(Self::Quote(first))
+        } else if QUOTES.contains(&last) {
+            Some(Self::Quote(last))
+        } else if matches!(last, ',' | ';' | '&' | '?' | '\\') {
+            Some(Self::Stray(last))
+        } else if text.ends_with(r"\n") {
+            Some(Self::Stray('\\'))
+        } else {
+            None
         }
     }
 
-    fn variable(text: &str) -> Option<Self> {
+    /// Finds an unexpanded variable: `$NAME`, `${NAME}`, `$(NAME)`, `<name>` or `{{name}}`.
+    fn find_variable(text: &str) -> Option<Self> {
         let starts_name = |c: char| c.is_ascii_alphabetic() || "{(".contains(c);
-        let shell = text.split('$').skip(1).any(|rest| rest.starts_with(starts_name)).then_some('$');
-        let placeholder = text.split('/').any(|part| part.starts_with('<') && part.ends_with('>')).then_some('<');
-        shell.or(placeholder).or(text.contains("{{").then_some('{')).map(Self::Variable)
+        if text.split('$').skip(1).any(|after_dollar| after_dollar.starts_with(starts_name)) {
+            return Some(Self::Variable('$'));
+        }
+        if text.split('/').any(|part| part.starts_with('<') && part.ends_with('>')) {
+            return Some(Self::Variable('<'));
+        }
+        if text.contains("{{") {
+            return Some(Self::Variable('{'));
+        }
+        None
     }
 
     /// Returns the message for this mistake in a `part` of `url`.
@@ -102,7 +156,10 @@ impl Ambiguity {
             Self::MisplacedOption(c) => (c, format!("an option after {c:?}; write options as ?name=value&name=value")),
         };
         let encoded = utf8_percent_encode(&character.to_string(), NON_ALPHANUMERIC).to_string();
-        let literal = literal_form(url).map(|url| format!(" ({url})")).unwrap_or_default();
+        let literal = match literal_form(url) {
+            Some(url) => format!(" ({url})"),
+            None => String::new(),
+        };
         format!("{part} has {cause}; to use the text literally, write {encoded} for {character:?}{literal}")
     }
 }
@@ -114,16 +171,24 @@ fn is_flag(word: &str) -> bool {
 /// Returns `url` percent-encoded, if its namespace can be shown in full. A part of it would select other locks.
 fn literal_form(url: &LockUrl) -> Option<String> {
     let mut values = url.options().map(|(_, value)| value).chain([url.path()]);
-    values.all(has_only_addresses).then(|| format!("{url:#}")).filter(|text| text.len() <= URL_LIMIT)
+    if !values.all(has_only_addresses) {
+        return None;
+    }
+    let text = format!("{url:#}");
+    if text.len() <= URL_LIMIT { Some(text) } else { None }
 }
 
 /// Returns whether all items after the first look like hosts, paths or URLs. Others could be misplaced credentials.
 fn has_only_addresses(value: &str) -> bool {
-    let is_port = |text: &str| text.is_empty() || text.parse::<u16>().is_ok();
-    value.split(|c| SEPARATORS.contains(&c) || is_invisible(c)).skip(1).all(|item| {
-        item.chars().all(|c| c.is_alphanumeric() || "-._/:[]".contains(c))
-            && item.split('/').filter_map(|part| part.rsplit_once(':')).all(|(_, port)| is_port(port))
-            && !is_flag(item)
-            && !is_secret(item.trim_end_matches(':'))
-    })
+    let items = value.split(|c| SEPARATORS.contains(&c) || is_invisible(c));
+    items.skip(1).all(looks_like_address)
+}
+
+fn looks_like_address(item: &str) -> bool {
+    let has_only_address_characters = item.chars().all(|c| c.is_alphanumeric() || "-._/:[]".contains(c));
+    let has_only_valid_ports = item.split('/').all(|part| match part.rsplit_once(':') {
+        Some((_, port)) => port.is_empty() || port.parse::<u16>().is_ok(),
+        None => true,
+    });
+    has_only_address_characters && has_only_valid_ports && !is_flag(item) && !is_secret(item.trim_end_matches(':'))
 }

@@ -74,7 +74,8 @@ impl CredentialsProvider {
     ///
     /// [`ErrorKind::Unavailable`] if the provider fails.
     pub async fn fetch(&self) -> Result<Credentials> {
-        (self.0.0)().await
+        let Self(AssertUnwindSafe(fetch)) = self;
+        fetch().await
     }
 }
 

@@ -62,7 +62,7 @@ impl fmt::Display for LockUrl {
         let has_password = self.password().is_some_and(|password| !password.expose().is_empty())
             || self.options().any(|(name, _)| name == "password_file");
         match &self.user {
-            Some(user) if has_password || (self.shows_role.0 && is_plain_role(user)) => {
+            Some(user) if has_password || (self.shows_role.is_set && is_plain_role(user)) => {
                 write!(f, "{}", utf8_percent_encode(user, IN_USER))?
             }
             // Redis clients read `scheme://word@host` as a password.
@@ -76,13 +76,21 @@ impl fmt::Display for LockUrl {
             f.write_str("@")?;
         }
         for (i, host) in self.hosts.iter().enumerate() {
-            write!(f, "{}{host}", if i == 0 { "" } else { "," })?;
+            let separator = if i == 0 { "" } else { "," };
+            write!(f, "{separator}{host}")?;
         }
-        f.write_str(&utf8_percent_encode(&self.path, IN_PATH).to_string().replace("://", "%3A//"))?;
+        let path = utf8_percent_encode(&self.path, IN_PATH).to_string();
+        // The parser would reject "://" in a path as a second URL.
+        f.write_str(&path.replace("://", "%3A//"))?;
         for (i, (name, value)) in self.options().enumerate() {
-            write!(f, "{}{}=", if i == 0 { '?' } else { '&' }, utf8_percent_encode(name, IN_PATH))?;
+            let separator = if i == 0 { '?' } else { '&' };
+            write!(f, "{separator}{}=", utf8_percent_encode(name, IN_PATH))?;
             let is_shown = if f.alternate() { is_harmless(name, value) } else { !is_secret(name) };
-            if is_shown { write!(f, "{}", utf8_percent_encode(value, IN_PATH))? } else { f.write_str(MASK)? }
+            if is_shown {
+                write!(f, "{}", utf8_percent_encode(value, IN_PATH))?;
+            } else {
+                f.write_str(MASK)?;
+            }
         }
         Ok(())
     }
@@ -101,6 +109,9 @@ impl fmt::Display for Host {
         } else {
             f.write_str(&self.name)?
         }
-        self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
+        if let Some(port) = self.port {
+            write!(f, ":{port}")?;
+        }
+        Ok(())
     }
 }

@@ -14,18 +14,11 @@ pub(super) fn translate(text: &str) -> Option<String> {
 /// Translates `user:password@tcp(host:port)/database?options`, or the same with `unix(/path)`.
 fn from_go(text: &str) -> Option<String> {
     // The driver reads from the end, so that a password needs no escapes.
-    let start = text.rfind("@tcp(").max(text.rfind("@unix("))?;
-    let userinfo = &text[..start];
-    let (network, rest) = text[start + 1..].split_once('(')?;
+    let at_sign = text.rfind("@tcp(").max(text.rfind("@unix("))?;
+    let userinfo = encode_go_userinfo(&text[..at_sign])?;
+    let (network, rest) = text[at_sign + 1..].split_once('(')?;
     let (address, rest) = rest.split_once(")/")?;
     let (database, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let encode = |part: &str| utf8_percent_encode(part, NON_ALPHANUMERIC).to_string();
-    let userinfo = match userinfo.strip_prefix("mysql://") {
-        // golang-migrate adds the scheme, and decodes the user and the password. The driver itself does not.
-        Some(encoded) => encoded.to_owned(),
-        None if userinfo.split_once(':').is_some_and(|(_, rest)| rest.starts_with("//")) => return None,
-        None => Vec::from_iter(userinfo.splitn(2, ':').map(encode)).join(":"),
-    };
     match network {
         "tcp" => Some(format!("mysql://{userinfo}@{address}/{database}?{query}")),
         "unix" => {
@@ -34,4 +27,21 @@ fn from_go(text: &str) -> Option<String> {
         }
         _ => None,
     }
+}
+
+/// Converts `user[:password]` to its form in a URL. Returns `None` if it starts with a scheme other than `mysql://`.
+fn encode_go_userinfo(userinfo: &str) -> Option<String> {
+    // golang-migrate adds the scheme, and decodes the user and the password. The driver itself does not.
+    if let Some(encoded) = userinfo.strip_prefix("mysql://") {
+        return Some(encoded.to_owned());
+    }
+    match userinfo.split_once(':') {
+        Some((_scheme, rest)) if rest.starts_with("//") => None,
+        Some((user, password)) => Some(format!("{}:{}", encode(user), encode(password))),
+        None => Some(encode(userinfo)),
+    }
+}
+
+fn encode(part: &str) -> String {
+    utf8_percent_encode(part, NON_ALPHANUMERIC).to_string()
 }

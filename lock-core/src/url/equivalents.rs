@@ -6,7 +6,7 @@ const LOCATION: &[&str] = &["prefix", "lock_schema", "schema", "namespace"];
 /// The options that turn TLS on.
 const TLS_MODE: &[&str] = &["sslmode", "ssl-mode", "ssl_mode", "sslMode", "ssl", "tls"];
 
-/// The spellings of each TLS setting. The first is that of every backend.
+/// The spellings of each TLS setting. The first is the standard name, which every backend uses.
 const TLS_SETTINGS: [&[&str]; 5] = [
     &["ca", "sslrootcert", "sslca", "ssl-ca", "ssl_ca"],
     &["cert", "sslcert", "ssl-cert", "ssl_cert"],
@@ -41,11 +41,16 @@ impl Accepted<'_> {
         if group == TLS_MODE {
             return Some("a scheme selects TLS, such as rediss://, etcds:// or an endpoint's https://".to_owned());
         }
+        // A backend that reads `ca` already uses TLS, so another scheme would not help.
         if self.options.contains(&"ca") {
             return None;
         }
-        let subject =
-            if unknown == group[0] { "it".to_owned() } else { format!("the equivalent is {}=, which", group[0]) };
+        let standard_name = group.first()?;
+        let subject = if unknown == *standard_name {
+            "it".to_owned()
+        } else {
+            format!("the equivalent is {standard_name}=, which")
+        };
         Some(format!("{subject} requires a scheme with TLS, such as rediss:// or etcds://"))
     }
 
@@ -58,6 +63,7 @@ impl Accepted<'_> {
         }
     }
 
+    /// Returns the first option of `group` that the backend accepts, followed by `=`.
     fn option_in(&self, group: &[&str]) -> Option<String> {
         group.iter().find(|option| self.options.contains(option)).map(|option| format!("{option}="))
     }

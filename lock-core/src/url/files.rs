@@ -38,9 +38,10 @@ pub fn read_large_text(path: &Path) -> io::Result<String> {
 ///
 /// [`ErrorKind::InvalidConfig`] if the file is unreadable or too large.
 pub fn read_pem(path: &Path) -> Result<String> {
-    read(path, PEM_MIB).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).map_err(|error| {
+    let bytes = read(path, PEM_MIB).map_err(|error| {
         Error::new(ErrorKind::InvalidConfig, format!("cannot read the PEM file {}: {error}", show_path(path)))
-    })
+    })?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// Runs `read` on tokio's blocking thread pool, so that file I/O does not block the runtime.
@@ -58,11 +59,14 @@ pub async fn read_files<T: Send + 'static>(read: impl FnOnce() -> Result<T> + Se
 
 /// Reads a file or pipe without its byte order mark. UTF-16, which Windows PowerShell writes, is converted to UTF-8.
 fn read(path: &Path, limit_mib: usize) -> io::Result<Vec<u8>> {
-    let limit = limit_mib << 20;
+    let limit = limit_mib * 1024 * 1024;
     let mut bytes = Vec::new();
     File::open(path)?.take(limit as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > limit {
+        return Err(io::Error::other(format!("file too large: the limit is {limit_mib} MiB")));
+    }
+    // The byte order marks of UTF-8, UTF-16LE and UTF-16BE.
     match bytes.as_slice() {
-        _ if bytes.len() > limit => Err(io::Error::other(format!("file too large: the limit is {limit_mib} MiB"))),
         [0xef, 0xbb, 0xbf, text @ ..] => Ok(text.to_vec()),
         [0xff, 0xfe, text @ ..] => from_utf16(text, u16::from_le_bytes),
         [0xfe, 0xff, text @ ..] => from_utf16(text, u16::from_be_bytes),
@@ -71,7 +75,10 @@ fn read(path: &Path, limit_mib: usize) -> io::Result<Vec<u8>> {
 }
 
 fn from_utf16(bytes: &[u8], decode: fn([u8; 2]) -> u16) -> io::Result<Vec<u8>> {
-    let (pairs, []) = bytes.as_chunks() else { return Err(invalid_encoding()) };
+    let (pairs, odd_byte) = bytes.as_chunks();
+    if !odd_byte.is_empty() {
+        return Err(invalid_encoding());
+    }
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(decode)).collect();
     text.map(String::into_bytes).map_err(|_| invalid_encoding())
 }

@@ -69,7 +69,9 @@ pub struct LockUrl {
 
 /// Affects how a URL is formatted, but not which URLs are equal.
 #[derive(Clone, Default, Eq)]
-struct DisplayFlag(bool);
+struct DisplayFlag {
+    is_set: bool,
+}
 
 impl PartialEq for DisplayFlag {
     fn eq(&self, _: &Self) -> bool {
@@ -149,7 +151,7 @@ impl LockUrl {
     }
 
     pub(crate) fn show_role(&mut self, is_shown: bool) {
-        self.shows_role = DisplayFlag(is_shown);
+        self.shows_role = DisplayFlag { is_set: is_shown };
     }
 
     pub(crate) fn set_hosts(&mut self, addresses: &[SocketAddr]) {

@@ -15,10 +15,13 @@ const LIMIT_KIB: usize = 64;
 /// The length limit of a DNS name.
 const HOST_LIMIT: usize = 255;
 
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 /// The options in which an `@` needs no escape: kubeadm's context has one, and so do the users and passwords of JDBC
 /// URLs. Anywhere else, it may end a password that has an unescaped `?`.
 const MAY_HAVE_AT_SIGN: [&str; 3] = ["context", "password", "user"];
 
+/// The error is the reason why the URL is invalid.
 type Parsed<T> = Result<T, String>;
 
 impl FromStr for LockUrl {
@@ -30,13 +33,19 @@ impl FromStr for LockUrl {
     fn from_str(text: &str) -> Result<Self> {
         let translated = drivers::translate(text.trim());
         let text = translated.as_deref().unwrap_or(text);
-        // Text that is well-formed as it stands is never trimmed: for released clients, its trailing space is a part of
-        // the namespace.
-        parse(text)
-            .or_else(|_| parse(text.trim_start_matches('\u{feff}').trim()))
-            .and_then(|(url, raw)| raw.check_ambiguity(&url).map(|()| url))
-            .map_err(|why| Error::new(ErrorKind::InvalidConfig, format!("invalid lock URL: {why}")))
+        parse_unambiguous(text).map_err(|why| Error::new(ErrorKind::InvalidConfig, format!("invalid lock URL: {why}")))
     }
+}
+
+fn parse_unambiguous(text: &str) -> Parsed<LockUrl> {
+    // Text that is well-formed as it stands is never trimmed: for released clients, its trailing space is a part of the
+    // namespace.
+    let (url, raw) = match parse(text) {
+        Ok(parsed) => parsed,
+        Err(_) => parse(text.trim_start_matches(BYTE_ORDER_MARK).trim())?,
+    };
+    raw.check_ambiguity(&url)?;
+    Ok(url)
 }
 
 /// Parts of a URL before percent-decoding.
@@ -47,13 +56,15 @@ struct Raw<'a> {
 
 impl Raw<'_> {
     fn check_ambiguity(&self, url: &LockUrl) -> Parsed<()> {
-        if let Some(ambiguity) = Ambiguity::in_path(self.path, !url.hosts.is_empty()) {
+        let has_hosts = !url.hosts.is_empty();
+        if let Some(ambiguity) = Ambiguity::in_path(self.path, has_hosts) {
             return Err(ambiguity.explain("the path", url));
         }
-        let values = self.query.split('&').filter_map(|option| Some(option.split_once('=')?.1));
-        for (((name, _), value), position) in url.options().zip(values).zip(1..) {
-            if let Some(ambiguity) = Ambiguity::in_option(name, value) {
-                return Err(ambiguity.explain(&format!("option {position}"), url));
+        let names = url.options().map(|(name, _)| name);
+        let raw_values = self.query.split('&').filter_map(|option| option.split_once('=')).map(|(_, value)| value);
+        for (index, (name, raw_value)) in names.zip(raw_values).enumerate() {
+            if let Some(ambiguity) = Ambiguity::in_option(name, raw_value) {
+                return Err(ambiguity.explain(&format!("option {}", index + 1), url));
             }
         }
         Ok(())
@@ -61,7 +72,7 @@ impl Raw<'_> {
 }
 
 fn parse(text: &str) -> Parsed<(LockUrl, Raw<'_>)> {
-    if text.len() > LIMIT_KIB << 10 {
+    if text.len() > LIMIT_KIB * 1024 {
         return Err(format!("too long: the limit is {LIMIT_KIB} KiB"));
     }
     if let Some((at, c)) = text.char_indices().find(|(_, c)| c.is_control()) {
@@ -74,7 +85,7 @@ fn parse(text: &str) -> Parsed<(LockUrl, Raw<'_>)> {
         None => ("", location),
     };
     // Checked first, since an '@' in such a password would make its second half the host.
-    if authority.to_ascii_lowercase().replace(' ', "").replace([';', '&'], ",").contains(",password=") {
+    if has_password_option(authority) {
         return Err("password= follows a host; expected user:password@host, with %3D for '=' in a password".to_owned());
     }
     let (userinfo, hosts) = authority.split_once('@').unwrap_or(("", authority));
@@ -85,19 +96,40 @@ fn parse(text: &str) -> Parsed<(LockUrl, Raw<'_>)> {
         let may_have_at_sign = option.split_once('=').is_some_and(|(name, _)| MAY_HAVE_AT_SIGN.contains(&name));
         check_escapes("options", option, if may_have_at_sign { &['#'] } else { &['@', '#'] })?;
     }
-    let (user, password) = userinfo.split_once(':').map_or((userinfo, None), |(user, password)| (user, Some(password)));
+    let (user, password) = parse_userinfo(userinfo)?;
     let url = LockUrl {
         provider: None,
         client_options: Vec::new(),
         shows_role: Default::default(),
         scheme: scheme.to_ascii_lowercase(),
-        user: Some(decode("the user", user)?).filter(|user| !user.is_empty()),
-        password: password.map(|password| decode("the password", password).map(Secret::new)).transpose()?,
+        user,
+        password,
         hosts: parse_hosts(hosts)?,
         path: decode("the path", path)?,
         options: parse_options(query)?,
     };
     Ok((url, Raw { path, query }))
+}
+
+/// Returns whether `password=` follows a `,`, `;` or `&`, ignoring case and spaces.
+fn has_password_option(authority: &str) -> bool {
+    let normalized = authority.to_ascii_lowercase().replace(' ', "").replace([';', '&'], ",");
+    normalized.contains(",password=")
+}
+
+/// Returns the user and the password. An empty user counts as none, but an empty password does not.
+fn parse_userinfo(userinfo: &str) -> Parsed<(Option<String>, Option<Secret>)> {
+    let (user, password) = match userinfo.split_once(':') {
+        Some((user, password)) => (user, Some(password)),
+        None => (userinfo, None),
+    };
+    let user = decode("the user", user)?;
+    let user = if user.is_empty() { None } else { Some(user) };
+    let password = match password {
+        Some(password) => Some(Secret::new(decode("the password", password)?)),
+        None => None,
+    };
+    Ok((user, password))
 }
 
 fn check_escapes(part: &str, text: &str, reserved: &[char]) -> Parsed<()> {
@@ -109,23 +141,46 @@ fn check_escapes(part: &str, text: &str, reserved: &[char]) -> Parsed<()> {
     Ok(())
 }
 
+/// Returns the scheme and the text after its colon.
 fn split_scheme(text: &str) -> Parsed<(&str, &str)> {
-    let is_inner = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);
-    let is_scheme = |name: &str| name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.chars().all(is_inner);
-    let problem = match text.split_once(':').filter(|(scheme, _)| is_scheme(scheme)) {
-        Some((scheme, rest)) if rest.is_empty() || rest.starts_with(['/', '?']) => return Ok((scheme, rest)),
-        Some((_, rest)) if !rest.starts_with(|c: char| c.is_ascii_digit()) => "no '/' follows the scheme",
-        _ if text.is_empty() => "empty string",
-        _ if text.starts_with(QUOTES) => "leading quotation mark",
-        _ if text.starts_with(is_invisible) => "leading invisible character",
-        _ => "missing scheme",
+    let invalid = |problem: &str| format!("{problem}; expected scheme://host:port or file:/path");
+    if let Some((scheme, rest)) = text.split_once(':')
+        && is_scheme(scheme)
+    {
+        if rest.is_empty() || rest.starts_with(['/', '?']) {
+            return Ok((scheme, rest));
+        }
+        // A digit after the colon suggests `host:port` without a scheme.
+        if !rest.starts_with(|c: char| c.is_ascii_digit()) {
+            return Err(invalid("no '/' follows the scheme"));
+        }
+    }
+    let problem = if text.is_empty() {
+        "empty string"
+    } else if text.starts_with(QUOTES) {
+        "leading quotation mark"
+    } else if text.starts_with(is_invisible) {
+        "leading invisible character"
+    } else {
+        "missing scheme"
     };
-    Err(format!("{problem}; expected scheme://host:port or file:/path"))
+    Err(invalid(problem))
+}
+
+fn is_scheme(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphabetic())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c))
 }
 
 fn parse_hosts(text: &str) -> Parsed<Vec<Host>> {
-    let hosts = text.split(',').filter(|_| !text.is_empty()).zip(1..);
-    hosts.map(|(host, position)| parse_host(host).map_err(|why| format!("host {position} {why}"))).collect()
+    if text.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut hosts = Vec::new();
+    for (host, position) in text.split(',').zip(1..) {
+        hosts.push(parse_host(host).map_err(|why| format!("host {position} {why}"))?);
+    }
+    Ok(hosts)
 }
 
 fn parse_host(text: &str) -> Result<Host, &'static str> {
@@ -133,8 +188,10 @@ fn parse_host(text: &str) -> Result<Host, &'static str> {
         return Err("has a space or an invisible character; expected host or host:port, separated by commas");
     }
     let (name, port) = if let Some(bracketed) = text.strip_prefix('[') {
-        let address = bracketed.split_once(']').filter(|(address, _)| address.parse::<Ipv6Addr>().is_ok());
-        address.ok_or("is not an IPv6 address in brackets")?
+        match bracketed.split_once(']') {
+            Some((address, port)) if address.parse::<Ipv6Addr>().is_ok() => (address, port),
+            _ => return Err("is not an IPv6 address in brackets"),
+        }
     } else {
         let (name, port) = text.split_at(text.find(':').unwrap_or(text.len()));
         if name.is_empty() {
@@ -145,22 +202,38 @@ fn parse_host(text: &str) -> Result<Host, &'static str> {
         }
         (name, port)
     };
-    let digits = port.strip_prefix(':').filter(|digits| digits.chars().all(|c| c.is_ascii_digit()));
-    let number = digits.and_then(|digits| digits.parse().ok()).filter(|number| *number != 0);
-    if number.is_none() && !port.is_empty() {
-        return Err("has an invalid port; expected 1 to 65535, an IPv6 address in brackets, and a password before '@'");
+    if port.is_empty() {
+        return Ok(Host { name: name.to_owned(), port: None });
     }
-    Ok(Host { name: name.to_owned(), port: number })
+    let Some(port) = parse_port(port) else {
+        return Err("has an invalid port; expected 1 to 65535, an IPv6 address in brackets, and a password before '@'");
+    };
+    Ok(Host { name: name.to_owned(), port: Some(port) })
+}
+
+/// Parses a colon followed by a number from 1 to 65535.
+fn parse_port(text: &str) -> Option<u16> {
+    let digits = text.strip_prefix(':')?;
+    if !digits.chars().all(|c| c.is_ascii_digit()) {
+        return None;
+    }
+    match digits.parse() {
+        Ok(0) | Err(_) => None,
+        Ok(port) => Some(port),
+    }
 }
 
 fn parse_options(query: &str) -> Parsed<Vec<(String, String)>> {
+    if query.is_empty() {
+        return Ok(Vec::new());
+    }
     let mut options = Vec::<(String, String)>::new();
-    for (option, position) in query.split('&').filter(|_| !query.is_empty()).zip(1..) {
+    for (option, position) in query.split('&').zip(1..) {
         let part = format!("option {position}");
-        let (name, value) = option
-            .split_once('=')
-            .filter(|(name, _)| !name.is_empty())
-            .ok_or_else(|| format!("{part} is not of the form name=value"))?;
+        let (name, value) = match option.split_once('=') {
+            Some((name, value)) if !name.is_empty() => (name, value),
+            _ => return Err(format!("{part} is not of the form name=value")),
+        };
         let name = decode(&part, name)?;
         if let Some(earlier) = options.iter().position(|(earlier, _)| *earlier == name) {
             return Err(format!("{part} has the same name as option {}; keep one of them", earlier + 1));

@@ -34,7 +34,7 @@ impl Password {
             Self::InFile(file) => match read_text(file) {
                 Ok(text) => Ok(Secret::new(text.trim_end_matches(['\r', '\n']))),
                 Err(error) => {
-                    // Anything else could be the password itself.
+                    // A value that does not look like a path could be the password itself.
                     let is_path = file.is_absolute() || file.ancestors().any(Path::exists);
                     let file = if is_path { show_path(file) } else { format!("{MASK} in the working directory") };
                     Err(Error::new(ErrorKind::InvalidConfig, format!("cannot read the password file {file}: {error}")))
@@ -52,7 +52,8 @@ impl Password {
             "" if matches!(self, Self::InFile(_)) => Some("the password file is empty"),
             "" => Some("the password is empty"),
             text if text.trim() != text => Some("the password has leading or trailing whitespace"),
-            text => text.contains(is_invisible).then_some("the password has a line break or an invisible character"),
+            text if text.contains(is_invisible) => Some("the password has a line break or an invisible character"),
+            _ => None,
         };
         Ok((password, hint))
     }

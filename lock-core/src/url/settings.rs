@@ -28,13 +28,15 @@ use crate::{CredentialsProvider, Error, ErrorKind, Host, LockUrl, Result, Secret
 #[must_use = "call `finish` to reject unused parts of the URL"]
 pub struct Settings<'a> {
     url: &'a LockUrl,
-    asked: Asked,
+    parts_read: PartsRead,
+    /// The options that the backend has read, whether or not the URL has them.
     options: Vec<&'static str>,
     location: Option<&'static str>,
 }
 
+/// The parts of the URL that the backend has read.
 #[derive(Debug, Default)]
-struct Asked {
+struct PartsRead {
     user: bool,
     password: bool,
     provider: bool,
@@ -44,35 +46,35 @@ struct Asked {
 
 impl<'a> Settings<'a> {
     pub(crate) fn new(url: &'a LockUrl) -> Self {
-        Self { url, asked: Asked::default(), options: Vec::new(), location: None }
+        Self { url, parts_read: PartsRead::default(), options: Vec::new(), location: None }
     }
 
     /// Returns the user, if any.
     pub fn user(&mut self) -> Option<&'a str> {
-        self.asked.user = true;
+        self.parts_read.user = true;
         self.url.user()
     }
 
     /// Returns the password, if any.
     pub fn password(&mut self) -> Option<&'a Secret> {
-        self.asked.password = true;
+        self.parts_read.password = true;
         self.url.password()
     }
 
     pub(super) fn provider(&mut self) -> Option<&'a CredentialsProvider> {
-        self.asked.provider = true;
+        self.parts_read.provider = true;
         self.url.provider.as_ref()
     }
 
     /// Returns the hosts. The slice may be empty.
     pub fn hosts(&mut self) -> &'a [Host] {
-        self.asked.hosts = true;
+        self.parts_read.hosts = true;
         self.url.hosts()
     }
 
     /// Returns the path with its leading slash, or an empty string if there is none.
     pub fn path(&mut self) -> &'a str {
-        self.asked.path = true;
+        self.parts_read.path = true;
         self.url.path()
     }
 
@@ -86,19 +88,27 @@ impl<'a> Settings<'a> {
     #[doc(hidden)]
     pub fn unlisted(&mut self, name: &'static str) -> Option<&'a str> {
         let (_, value) = self.url.options().find(|(given, _)| *given == name)?;
-        if self.options.contains(&name) { Some(value) } else { self.text(name) }
+        if !self.options.contains(&name) {
+            self.options.push(name);
+        }
+        Some(value)
     }
 
     /// Reads an option that has several names. Fails if more than one of them is present.
     #[doc(hidden)]
     pub fn aliased(&mut self, names: &[&'static str]) -> Result<Option<&'a str>> {
-        let mut found = self.text(names[0]).map(|value| (names[0], value));
-        for &name in &names[1..] {
-            if let Some((earlier, _)) = self.unlisted(name).and_then(|value| found.replace((name, value))) {
-                return Err(self.invalid(format!("both {earlier}= and {name}= are set; keep one of them")));
+        let (main_name, aliases) = names.split_first().expect("an option has at least one name");
+        let mut found_name = *main_name;
+        let mut found_value = self.text(main_name);
+        for &alias in aliases {
+            let Some(value) = self.unlisted(alias) else { continue };
+            if found_value.is_some() {
+                return Err(self.invalid(format!("both {found_name}= and {alias}= are set; keep one of them")));
             }
+            found_name = alias;
+            found_value = Some(value);
         }
-        Ok(found.map(|(_, value)| value))
+        Ok(found_value)
     }
 
     /// Parses the option `name` as `true` or `false`.
@@ -136,9 +146,10 @@ impl<'a> Settings<'a> {
     ) -> Result<Option<T>> {
         let Some(text) = self.text(name) else { return Ok(None) };
         let shown = if is_secret(name) { MASK.to_owned() } else { excerpt(text) };
-        parse(text)
-            .map(Some)
-            .map_err(|why| self.invalid(format!("invalid value \"{shown}\" for option {name:?}: {why}")))
+        match parse(text) {
+            Ok(value) => Ok(Some(value)),
+            Err(why) => Err(self.invalid(format!("invalid value \"{shown}\" for option {name:?}: {why}"))),
+        }
     }
 
     /// Fails if the URL has the Redis backend's option `lock_delay`. `instead` says what replaces it on this backend.
@@ -163,41 +174,47 @@ impl<'a> Settings<'a> {
     /// [`ErrorKind::InvalidConfig`] for the first part or option that was not read. For an unknown option, the message
     /// names this backend's equivalent, or lists the supported ones.
     pub fn finish(self) -> Result<()> {
-        let surplus = |asked: bool, given: bool| given && !asked;
-        if surplus(self.asked.user, self.url.user().is_some()) {
+        if !self.parts_read.user && self.url.user().is_some() {
             return Err(self.invalid("this backend does not accept a user"));
         }
-        if surplus(self.asked.password, self.url.password().is_some()) {
+        if !self.parts_read.password && self.url.password().is_some() {
             return Err(self.invalid("this backend does not accept a password"));
         }
-        if surplus(self.asked.provider, self.url.provider.is_some()) {
+        if !self.parts_read.provider && self.url.provider.is_some() {
             return Err(self.invalid("this backend does not accept a credentials provider"));
         }
-        if let Some(host) = self.url.hosts().first().filter(|_| !self.asked.hosts) {
+        if !self.parts_read.hosts
+            && let Some(host) = self.url.hosts().first()
+        {
             return Err(self.invalid(format!("this backend does not accept a host (got {:?})", host.to_string())));
         }
-        if surplus(self.asked.path, !self.url.path().is_empty()) {
-            return Err(
-                self.invalid(format!("this backend does not accept a path (got \"{}\")", excerpt(self.url.path())))
-            );
+        if !self.parts_read.path && !self.url.path().is_empty() {
+            let path = excerpt(self.url.path());
+            return Err(self.invalid(format!("this backend does not accept a path (got \"{path}\")")));
         }
-        let Some((name, _)) = self.url.options().find(|(given, _)| !self.options.contains(given)) else {
-            return Ok(());
-        };
-        // Where an option takes a password, this may be a misspelling of it.
+        if let Some((name, _)) = self.url.options().find(|(given, _)| !self.options.contains(given)) {
+            let remedy = self.remedy_for_unknown_option(name);
+            return Err(self.invalid(format!("unknown option \"{}\"; {remedy}", excerpt(name))));
+        }
+        Ok(())
+    }
+
+    fn remedy_for_unknown_option(&self, name: &str) -> String {
+        // If the backend has an option for a password, `name` may be a misspelling of it.
         let has_secret_option = self.options.iter().any(|option| is_secret(option));
-        let accepted = Accepted { options: &self.options, has_hosts: self.asked.hosts, location: self.location };
-        let remedy = if self.asked.password && is_secret(name) && !has_secret_option {
-            format!("put the password before the host, as in {}://user:password@host", self.url.scheme())
-        } else if let Some(equivalent) = accepted.equivalent(name) {
-            equivalent
-        } else if self.options.is_empty() {
-            "this backend has no options".to_owned()
-        } else {
-            let of_client = self.url.client_options.iter().filter(|option| !self.options.contains(option));
-            format!("expected one of {}", Vec::from_iter(self.options.iter().chain(of_client).copied()).join(", "))
-        };
-        Err(self.invalid(format!("unknown option \"{}\"; {remedy}", excerpt(name))))
+        if self.parts_read.password && is_secret(name) && !has_secret_option {
+            return format!("put the password before the host, as in {}://user:password@host", self.url.scheme());
+        }
+        let accepted = Accepted { options: &self.options, has_hosts: self.parts_read.hosts, location: self.location };
+        if let Some(equivalent) = accepted.equivalent(name) {
+            return equivalent;
+        }
+        if self.options.is_empty() {
+            return "this backend has no options".to_owned();
+        }
+        let mut valid_options = self.options.clone();
+        valid_options.extend(self.url.client_options.iter().filter(|option| !self.options.contains(option)));
+        format!("expected one of {}", valid_options.join(", "))
     }
 
     /// Returns an [`ErrorKind::InvalidConfig`] error for this URL, with `why` as the reason.
