@@ -8,8 +8,8 @@
 //! the old one's, and deadlock with another. A client with swapped URLs does just that, so the other one gives way.
 use futures_util::future::{join, try_join};
 
+use super::claim_state::{Side, State};
 use super::services::{Service, Services};
-use super::state::{Side, State};
 use crate::{Attempt, Claim, Contention, Error, ErrorKind, Extension, Grant, Release, Result};
 
 impl Services {

@@ -6,9 +6,9 @@ use async_trait::async_trait;
 use futures_util::future::{join, select};
 
 use super::capabilities::weaker;
+use super::claim_state::State;
 use super::preflight;
 use super::services::Services;
-use super::state::State;
 use crate::{
     Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
     ResolvedOptions, Result, Timeouts, Watching,

@@ -9,6 +9,7 @@
 mod acquire;
 mod backend;
 mod capabilities;
+mod claim_state;
 mod clients;
 mod copies;
 mod history;
@@ -18,7 +19,6 @@ mod outsiders;
 mod preflight;
 mod record;
 mod services;
-mod state;
 mod switch;
 
 pub use self::history::{check_history, discard};
