@@ -9,54 +9,59 @@ use super::capabilities::weaker;
 use super::claim_state::State;
 use super::preflight;
 use super::services::Services;
+use crate::client::Checks;
 use crate::{
     Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
     ResolvedOptions, Result, Timeouts, Watching,
 };
 
 #[derive(Debug)]
-pub(super) struct MigrationBackend(pub(super) Services);
+pub(super) struct MigrationBackend {
+    pub(super) services: Services,
+}
 
 #[async_trait]
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the services' own methods")]
 impl Backend for MigrationBackend {
     fn capabilities(&self) -> Capabilities {
-        let [old, new] = self.0.both().map(|service| service.backend.capabilities().normalized());
+        let [old, new] = self.services.both().map(|service| service.backend.capabilities().normalized());
         weaker(&old, &new)
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        self.0.acquire(claim).await
+        self.services.acquire(claim).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
-        self.0.acquire(claim).await
+        self.services.acquire(claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.0.extend(claim, State::of(claim)).await
+        self.services.extend(claim, State::of(claim)).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        self.0.release(claim).await
+        self.services.release(claim).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        Ok(self.0.holders(|backend| backend.inspect(name)).await?.into_iter().next())
+        Ok(self.services.holders(|backend| backend.inspect(name)).await?.into_iter().next())
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.0.holders(|backend| backend.holders(name)).await
+        self.services.holders(|backend| backend.holders(name)).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
         let state = State::of(claim);
-        let claims = state.claims(claim, &self.0.id);
-        let old = |what| self.0.old.backend.watch(&claims[0], what);
-        let new = || self.0.new.backend.watch(&claims[1], what);
+        let claims = state.claims(claim, &self.services.id);
+        let old = |what| self.services.old.backend.watch(&claims.old, what);
+        let new = || self.services.new.backend.watch(&claims.new, what);
         if what == Watching::Grant || state.new.is_some() {
+            // The claim holds the old service's lock, and either holds or waits for the new one's.
             select(old(Watching::Grant), new()).await;
         } else if state.old.is_some() {
+            // The claim waits for the old service's lock.
             old(what).await;
         } else {
             // A semaphore waits for a slot to be free.
@@ -65,15 +70,19 @@ impl Backend for MigrationBackend {
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        let Ok(record) = self.0.read_record().await else { return pending().await };
-        let [active, other] = record.active_first(self.0.both());
-        if let Some(seen) = seen.filter(|seen| seen.only_on == Some(other.role)) {
+        let Ok(record) = self.services.read_record().await else { return pending().await };
+        let active = self.services.get(record.active());
+        let other = self.services.get(record.active().other());
+        if let Some(seen) = seen
+            && seen.only_on == Some(other.role)
+        {
             let Ok(stored) = other.backend.inspect(name).await else { return pending().await };
             if stored.as_ref().is_some_and(|stored| stored.owner == seen.owner) {
                 other.backend.watch_holder(name, stored.as_ref()).await;
             }
             return;
         }
+        // The active service knows the holder by its token without the offset.
         let on_active = |seen: &Holder| {
             let token = FencingToken::new(seen.token?.as_u64().checked_sub(record.offset)?).ok();
             Some(Holder { token, ..seen.clone() })
@@ -82,65 +91,68 @@ impl Backend for MigrationBackend {
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.0.force_release(name, only).await
+        self.services.force_release(name, only).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        self.0.list(prefix, after).await
+        self.services.list(prefix, after).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.0.queued_claims(name).await
+        self.services.queued_claims(name).await
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
-        self.0.raise_watermark(name, to).await
+        self.services.raise_watermark(name, to).await
     }
 
     async fn clear_watermark(&self, name: &LockName) -> Result<()> {
-        self.0.on_both(|backend| backend.clear_watermark(name)).await.map(drop)
+        self.services.on_both(|backend| backend.clear_watermark(name)).await.map(drop)
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        self.0.list_watermarks(after).await
+        self.services.list_watermarks(after).await
     }
 
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
-        preflight::run(&self.0, ttl, false).await
+        preflight::run(&self.services, ttl, Checks::All).await
     }
 
     async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
-        preflight::run(&self.0, ttl, true).await
+        preflight::run(&self.services, ttl, Checks::Quick).await
     }
 
     async fn close(&self) {
-        join(self.0.old.backend.close(), self.0.new.backend.close()).await;
+        join(self.services.old.backend.close(), self.services.new.backend.close()).await;
     }
 
     fn set_timeouts(&self, timeouts: Timeouts) {
-        self.0.both().iter().for_each(|service| service.backend.set_timeouts(timeouts));
+        for service in self.services.both() {
+            service.backend.set_timeouts(timeouts);
+        }
     }
 
     fn needs_connection(&self) -> bool {
-        self.0.both().iter().any(|service| service.backend.needs_connection())
+        self.services.both().iter().any(|service| service.backend.needs_connection())
     }
 
     fn resolved_options(&self) -> Vec<ResolvedOptions> {
-        self.0.both().map(|service| service.backend.resolved_options().pop().unwrap_or_default()).into()
+        self.services.both().map(|service| service.backend.resolved_options().pop().unwrap_or_default()).into()
     }
 
     fn server_addresses(&self) -> Vec<String> {
         // The one that `unresponsive_service` names, or else both.
-        let unresponsive = self.0.unresponsive();
-        let services = self.0.both().into_iter().filter(|service| unresponsive.is_none_or(|role| role == service.role));
+        let unresponsive = self.services.unresponsive();
+        let services =
+            self.services.both().into_iter().filter(|service| unresponsive.is_none_or(|role| role == service.role));
         services.flat_map(|service| service.backend.server_addresses()).collect()
     }
 
     fn unresponsive_service(&self) -> Option<&'static str> {
-        self.0.unresponsive()
+        self.services.unresponsive()
     }
 
     fn has_independent_watches(&self) -> bool {
-        self.0.both().iter().all(|service| service.backend.has_independent_watches())
+        self.services.both().iter().all(|service| service.backend.has_independent_watches())
     }
 }

@@ -2,10 +2,11 @@
 //!
 //! They differ if a switch was interrupted, if a service has lost its data, or if the switch was made with another
 //! service of the same kind. The stored data does not show which, so only the operator can choose the remedy.
+use std::cmp::Ordering;
 use std::time::Duration;
 
+use super::pair::{Pair, Side};
 use super::record::{Id, Phase, Record};
-use super::services::ROLES;
 use crate::{Finding, Result};
 
 /// How long a switch in progress has to write its second copy.
@@ -13,43 +14,50 @@ const WRITE_TIME: Duration = Duration::from_millis(200);
 
 /// The records of the old and the new service.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Copies([Record; 2]);
+pub(super) struct Copies {
+    records: Pair<Record>,
+}
 
 /// Reads the two watermarks with `request`. This does not repair a copy.
-pub(super) async fn read<F: Future<Output = Result<[u64; 2]>>>(id: &Id, request: impl Fn() -> F) -> Result<Copies> {
+pub(super) async fn read<F: Future<Output = Result<Pair<u64>>>>(id: &Id, request: impl Fn() -> F) -> Result<Copies> {
     let mut records = request().await?.map(|watermark| id.record(watermark));
-    if records[0] != records[1] {
+    if records.old != records.new {
         tokio::time::sleep(WRITE_TIME).await;
         records = request().await?.map(|watermark| id.record(watermark));
     }
-    Ok(Copies(records))
+    Ok(Copies { records })
 }
 
 impl Copies {
     /// Returns the record that clients follow.
     pub(super) fn latest(self) -> Record {
-        self.0[self.ahead().unwrap_or(0)]
+        self.records[self.ahead().unwrap_or(Side::Old)]
     }
 
-    /// Returns the index of the service that has the later record, unless they agree.
-    pub(super) fn ahead(self) -> Option<usize> {
-        let [old, new] = self.0.map(|record| (record.switches, record.offset));
-        (old != new).then_some(usize::from(new > old))
+    /// Returns the service that has the later record, or `None` if they agree.
+    pub(super) fn ahead(self) -> Option<Side> {
+        let Pair { old, new } = self.records;
+        match old.switches.cmp(&new.switches).then(old.offset.cmp(&new.offset)) {
+            Ordering::Greater => Some(Side::Old),
+            Ordering::Less => Some(Side::New),
+            Ordering::Equal => None,
+        }
     }
 
     /// Returns the warning for an operator, if the copies differ.
     pub(super) fn warning(self, id: &Id) -> Option<Finding> {
         let ahead = self.ahead()?;
+        let behind = ahead.other();
         let phase = self.latest().phase();
         let back = if phase == Phase::SwitchedBack { " --back" } else { "" };
         let mut remedy = format!(
             "if the switch was interrupted, or the {} has lost data, run `lockctl migrate switch{back}` again",
-            ROLES[1 - ahead]
+            behind.role()
         );
-        if self.0[1 - ahead].switches == 0 {
+        if self.records[behind].switches == 0 {
             remedy += &format!("; if it was a rehearsal that no client used, run {}", id.discard_command());
         }
-        let found = format!("only the {} records the phase {phase}, in {}", ROLES[ahead], id.name);
+        let found = format!("only the {} records the phase {phase}, in {}", ahead.role(), id.name);
         let consequence =
             "clients with migrate_to follow that record, so fenced resources reject the clients without it";
         Some(Finding::warning("migration", found, consequence, remedy))

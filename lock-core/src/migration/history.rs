@@ -1,21 +1,23 @@
 //! Compares a configuration with the records of other migrations, and discards such a record.
 //!
 //! A switch copies all records to its target, and the next migration begins with the offset of the last one. So a
-//! service's records form chains, and the end of a chain says where the locks are now.
+//! service's records form chains, and the end of a chain shows where the locks are now.
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use tokio::time::timeout;
 
+use super::pair::Side;
 use super::record::{Id, Phase, Record};
-use super::services::ROLES;
 use crate::{Error, ErrorKind, Finding, LockClient, LockName, Result};
 
 /// On Redis, listing the records scans the whole database.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The migrations that a service has records of.
-pub(super) struct History(Vec<(Id, Record)>);
+pub(super) struct History {
+    records: Vec<(Id, Record)>,
+}
 
 impl History {
     /// The error is a note, since a client needs no permission to list.
@@ -29,26 +31,32 @@ impl History {
             .await
         };
         let unknown = |cause| Finding::note("migration", format!("earlier migrations were not checked: {cause}"), "");
-        let records = timeout(LIST_TIMEOUT, read).await;
-        let records = records.map_err(|_| unknown(format!("listing their records takes over {LIST_TIMEOUT:?}")))?;
-        records.map(Self).map_err(|error| unknown(error.to_string()))
+        match timeout(LIST_TIMEOUT, read).await {
+            Ok(result) => {
+                let records = result.map_err(|error| unknown(error.to_string()))?;
+                Ok(Self { records })
+            }
+            Err(_) => Err(unknown(format!("listing their records takes over {LIST_TIMEOUT:?}"))),
+        }
     }
 
     /// Returns the migration that began with this offset and has been switched, if any.
     fn successor(&self, token_offset: u64) -> Option<&Id> {
-        let switched = self.0.iter().filter(|(_, record)| record.switches > 0);
+        let switched = self.records.iter().filter(|(_, record)| record.switches > 0);
         switched.map(|(id, _)| id).find(|id| id.token_offset == token_offset)
     }
 
+    /// Returns the migrations that have no successor.
     fn chain_ends(&self) -> impl DoubleEndedIterator<Item = &(Id, Record)> + Clone {
-        self.0.iter().filter(|(_, record)| self.successor(record.offset).is_none())
+        self.records.iter().filter(|(_, record)| self.successor(record.offset).is_none())
     }
 
     /// Warns if another migration has continued from the `record` of this one.
     pub(super) fn check_superseded(&self, record: Record) -> Option<Finding> {
+        let successor = self.successor(record.offset)?;
         Some(Finding::warning(
             "migration",
-            format!("the later migration {} has replaced this one", self.successor(record.offset)?.name),
+            format!("the later migration {} has replaced this one", successor.name),
             "this configuration's fencing tokens are below those in use",
             "use the configuration of that migration, or the one that its switch printed",
         ))
@@ -57,16 +65,17 @@ impl History {
     /// Warns if a client that uses only this service, which is of this `kind`, would not continue the recorded tokens.
     pub(super) fn check_offset(&self, kind: &str, token_offset: u64) -> Option<Finding> {
         let has_left = |id: &Id, record: Record| {
-            let [active, other] = record.active_first(id.kinds());
-            kind == other && kind != active
+            let kinds = id.kinds();
+            let active = record.active();
+            kind == kinds[active.other()] && kind != kinds[active]
         };
         let mut switched = self.chain_ends().filter(|(_, record)| record.switches > 0);
         if switched.clone().any(|(id, record)| record.offset == token_offset && !has_left(id, *record)) {
             return None;
         }
         let (id, record) = switched.next_back()?;
-        let [service, _] = record.active_first(ROLES);
-        let [active, _] = record.active_first(id.kinds());
+        let service = record.active().role();
+        let active = id.kinds()[record.active()];
         Some(Finding::warning(
             "migration",
             format!(
@@ -85,11 +94,14 @@ impl History {
 
     /// Warns if both services have the record of a migration in the opposite direction of `own`.
     pub(super) fn check_direction(&self, other: &Self, own: &Id) -> Option<Finding> {
-        let [old, new] = own.kinds();
+        let own_kinds = own.kinds();
         let (id, record) = self.chain_ends().find(|(id, record)| {
+            let kinds = id.kinds();
+            let has_swapped_kinds = kinds.old == own_kinds.new && kinds.new == own_kinds.old;
             // Between services of one kind, only the offset shows that this migration begins where that one ended.
-            let is_opposite = old != new || (record.phase() == Phase::Switched && record.offset == own.token_offset);
-            id.kinds() == [new, old] && is_opposite && other.0.iter().any(|(other, _)| other.name == id.name)
+            let begins_at_its_end = record.phase() == Phase::Switched && record.offset == own.token_offset;
+            let is_opposite = has_swapped_kinds && (own_kinds.old != own_kinds.new || begins_at_its_end);
+            is_opposite && other.records.iter().any(|(other, _)| other.name == id.name)
         })?;
         let remedy = if record.switches == 0 {
             format!("give all clients one order; if that migration was a mistake, run {}", id.discard_command())
@@ -119,7 +131,10 @@ pub async fn check_history(client: &LockClient, kind: &str, token_offset: u64) -
     if !client.capabilities().has_watermarks {
         return None;
     }
-    History::read(client).await.map_or_else(Some, |history| history.check_offset(kind, token_offset))
+    match History::read(client).await {
+        Ok(history) => history.check_offset(kind, token_offset),
+        Err(note) => Some(note),
+    }
 }
 
 /// Deletes the record `name` from the services of a configuration, and returns whether one had it.
@@ -133,25 +148,32 @@ pub async fn discard(clients: &[LockClient], token_offset: u64, name: &LockName)
         let message = format!("invalid record {name:?}: expected a name such as lockctl/migration/redis-etcd/0");
         return Err(Error::new(ErrorKind::InvalidName, message));
     };
-    let named = |side: usize, error: Error| if clients.len() > 1 { error.in_context(ROLES[side]) } else { error };
-    let mut watermarks = Vec::new();
-    for (side, client) in clients.iter().enumerate() {
-        watermarks.push(client.raise_watermark(name, 0).await.map_err(|error| named(side, error))?);
-    }
-    let switches = watermarks.iter().map(|watermark| id.record(*watermark)).filter(|record| record.switches > 0);
-    let evidence = match Vec::from_iter(switches)[..] {
-        [_, _, ..] => "both services have",
-        [record] if record.offset == token_offset => "this configuration has the token_offset of",
-        _ => {
-            for (side, client) in clients.iter().enumerate() {
-                client.clear_watermark(name).await.map_err(|error| named(side, error))?;
-            }
-            return Ok(watermarks.iter().any(|watermark| *watermark > 0));
-        }
+    // An error names its service only if the configuration has two.
+    let named = |position: usize, error: Error| {
+        if clients.len() > 1 { error.in_context(Side::BOTH[position].role()) } else { error }
     };
+    let mut watermarks = Vec::new();
+    for (position, client) in clients.iter().enumerate() {
+        watermarks.push(client.raise_watermark(name, 0).await.map_err(|error| named(position, error))?);
+    }
+    let switched = watermarks.iter().map(|watermark| id.record(*watermark)).filter(|record| record.switches > 0);
+    let switched = Vec::from_iter(switched);
+    if switched.len() > 1 {
+        return Err(switch_in_use("both services have", name));
+    }
+    if switched.iter().any(|record| record.offset == token_offset) {
+        return Err(switch_in_use("this configuration has the token_offset of", name));
+    }
+    for (position, client) in clients.iter().enumerate() {
+        client.clear_watermark(name).await.map_err(|error| named(position, error))?;
+    }
+    Ok(watermarks.iter().any(|watermark| *watermark > 0))
+}
+
+fn switch_in_use(evidence: &str, name: &LockName) -> Error {
     let message = format!(
         "{evidence} the switch in {name:?}, so its fencing tokens may be in use; to undo it, run `lockctl migrate \
          switch --back`"
     );
-    Err(Error::new(ErrorKind::InvalidConfig, message))
+    Error::new(ErrorKind::InvalidConfig, message)
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use futures_util::future::try_join;
 
 use super::offset::MARGIN;
+use super::pair::{Pair, Side};
 use super::record::Record;
-use super::services::{ROLES, Services};
+use super::services::Services;
 use crate::{Backend, Error, FencingToken, Holder, LockName, Page, Release, Result, report_progress};
 
 impl Services {
@@ -21,7 +22,7 @@ impl Services {
 
     /// Returns the new service's queue first: a client joins it only after the old service has granted its claim.
     pub(super) async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
-        let [old, mut queue] = self.on_both(|backend| backend.queued_claims(name)).await?;
+        let Pair { old, new: mut queue } = self.on_both(|backend| backend.queued_claims(name)).await?;
         for claim in old {
             if queue.iter().all(|earlier| earlier.owner != claim.owner) {
                 queue.push(claim);
@@ -48,10 +49,20 @@ impl Services {
     /// Ends each grant by its own token. Otherwise the second release could hit the next holder.
     pub(super) async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let (found, record) = try_join(self.on_both(|backend| backend.holders(name)), self.read_record()).await?;
-        let selected = only.map(|token| self.owner_of(token, &found, record));
+        let selected_owner = match only {
+            None => None,
+            Some(token) => match self.owner_of(token, &found, record) {
+                Some(owner) => Some(owner),
+                None => return Ok(Release::NotHeld),
+            },
+        };
         let mut release = Release::NotHeld;
-        for (service, holders) in self.both().into_iter().zip(&found) {
-            for holder in holders.iter().filter(|holder| selected.is_none_or(|owner| owner == Some(&holder.owner))) {
+        for side in Side::BOTH {
+            let service = self.get(side);
+            for holder in &found[side] {
+                if selected_owner.is_some_and(|owner| *owner != holder.owner) {
+                    continue;
+                }
                 let released = service.call(|backend| backend.force_release(name, holder.token)).await;
                 if released.map_err(Error::with_possible_effect)? == Release::Released {
                     release = Release::Released;
@@ -63,63 +74,80 @@ impl Services {
     }
 
     /// Returns the holder that has `token` in the current phase, or that received it in an earlier one.
-    fn owner_of<'a>(&self, token: FencingToken, found: &'a [Vec<Holder>; 2], record: Record) -> Option<&'a String> {
+    fn owner_of<'a>(&self, token: FencingToken, found: &'a Pair<Vec<Holder>>, record: Record) -> Option<&'a String> {
         let offset_of = |holder: &Holder| token.as_u64().checked_sub(holder.token?.as_u64());
-        let in_phase = |record: Record| {
-            let [active, _] = record.active_first(found.each_ref());
-            active.iter().find(|holder| offset_of(holder) == Some(record.offset))
+        let initial_record = self.id.record(0);
+        for phase in [record, initial_record] {
+            if let Some(holder) = found[phase.active()].iter().find(|holder| offset_of(holder) == Some(phase.offset)) {
+                return Some(&holder.owner);
+            }
+        }
+        // The token may be from the new service, before a rollback overwrote that service's offset. The offset was a
+        // multiple of the margin. If it is close to one of the old service's offsets, the token is from there instead.
+        let is_after_rollback = record.switches == 2;
+        if !is_after_rollback {
+            return None;
+        }
+        let old_offsets = [self.id.token_offset, record.offset];
+        let may_be_overwritten_offset = |offset: u64| {
+            offset.is_multiple_of(MARGIN) && old_offsets.iter().all(|old| old.abs_diff(offset) > MARGIN / 2)
         };
-        // A rollback overwrites the new service's offset. That was a multiple of the margin, and one of the old
-        // service's offsets would mean that the token is from there.
-        let is_overwritten = |offset: u64| {
-            let is_other = [self.id.token_offset, record.offset].iter().all(|old| old.abs_diff(offset) > MARGIN / 2);
-            record.switches == 2 && offset.is_multiple_of(MARGIN) && is_other
-        };
-        let before_rollback = || found[1].iter().find(|holder| offset_of(holder).is_some_and(is_overwritten));
-        in_phase(record).or_else(|| in_phase(self.id.record(0))).or_else(before_rollback).map(|holder| &holder.owner)
+        let holder = found.new.iter().find(|holder| offset_of(holder).is_some_and(may_be_overwritten_offset))?;
+        Some(&holder.owner)
     }
 
     /// Returns the active service's holders, and then those that block the lock only on the other service.
-    fn merge(&self, [mut old, new]: [Vec<Holder>; 2], record: Record) -> Vec<Holder> {
-        // A client has the old service's lock while it waits for a holder that uses only the new one.
-        let outsider = new.iter().find(|holder| !self.id.is_marked(holder));
-        let is_blocked = |holder: &Holder| outsider.is_some_and(|outsider| outsider.mode.conflicts_with(holder.mode));
-        old.retain(|holder| !(self.id.is_marked(holder) && is_blocked(holder)));
+    fn merge(&self, found: Pair<Vec<Holder>>, record: Record) -> Vec<Holder> {
+        let Pair { mut old, new } = found;
+        // A client holds the old service's lock while it waits for a holder that uses only the new one.
+        if let Some(outsider) = new.iter().find(|holder| !self.id.is_marked(holder)) {
+            let is_waiting = |holder: &Holder| self.id.is_marked(holder) && outsider.mode.conflicts_with(holder.mode);
+            old.retain(|holder| !is_waiting(holder));
+        }
 
-        let [mut holders, mut others] = record.active_first([old, new]);
-        let [active, inactive] = record.active_first(ROLES);
+        let active = record.active();
+        let (mut holders, mut others) = match active {
+            Side::Old => (old, new),
+            Side::New => (new, old),
+        };
         let mut has_migrating_holder = false;
         for holder in &mut holders {
             let is_marked = self.id.unmark(holder);
-            let is_paired = others.extract_if(.., |other| other.owner == holder.owner).count() > 0;
+            let is_paired = others.iter().any(|other| other.owner == holder.owner);
+            others.retain(|other| other.owner != holder.owner);
             has_migrating_holder |= is_marked;
-            holder.only_on = (!is_marked && !is_paired).then_some(active);
+            holder.only_on = if is_marked || is_paired { None } else { Some(active.role()) };
             holder.token = holder.token.and_then(|token| record.token(token).ok());
         }
         for mut other in others {
             let is_marked = self.id.unmark(&mut other);
-            // Otherwise each hand-off could show two holders.
-            if !(is_marked && has_migrating_holder) {
-                // The offset of the other service is known only while that is the old one, after one switch.
-                let token = other.token.filter(|_| !is_marked && record.switches == 1);
-                let token = token.and_then(|token| self.id.record(0).token(token).ok());
-                holders.push(Holder { token, only_on: Some(inactive), ..other });
+            if is_marked && has_migrating_holder {
+                // Otherwise each hand-off could show two holders.
+                continue;
             }
+            // The offset of the other service is known only while that is the old one, after one switch.
+            let token = match other.token {
+                Some(token) if !is_marked && record.switches == 1 => self.id.record(0).token(token).ok(),
+                _ => None,
+            };
+            holders.push(Holder { token, only_on: Some(active.other().role()), ..other });
         }
         holders
     }
 }
 
 /// The items of the old and the new service, by name.
-type ByName<T> = BTreeMap<LockName, [Vec<T>; 2]>;
+type ByName<T> = BTreeMap<LockName, Pair<Vec<T>>>;
 
 /// Returns the items up to the end of the shorter page, and the cursor for the rest.
-fn merge_pages<T>(pages: [Page<T>; 2], name: impl Fn(&T) -> &LockName) -> (ByName<T>, Option<LockName>) {
-    let next = pages.iter().filter_map(|page| page.next.clone()).min();
+fn merge_pages<T>(pages: Pair<Page<T>>, name: impl Fn(&T) -> &LockName) -> (ByName<T>, Option<LockName>) {
+    let next = [&pages.old, &pages.new].into_iter().filter_map(|page| page.next.clone()).min();
     let mut by_name = ByName::new();
-    for (side, page) in pages.into_iter().enumerate() {
-        for item in page.items.into_iter().filter(|item| next.as_ref().is_none_or(|next| name(item) <= next)) {
-            by_name.entry(name(&item).clone()).or_default()[side].push(item);
+    for (side, page) in pages.with_sides() {
+        for item in page.items {
+            if next.as_ref().is_none_or(|next| name(&item) <= next) {
+                by_name.entry(name(&item).clone()).or_default()[side].push(item);
+            }
         }
     }
     (by_name, next)
@@ -133,7 +161,7 @@ mod tests {
     fn names_beyond_either_page_are_left_for_the_next() {
         let names = |text: &str| Vec::from_iter(text.split(' ').map(|name| LockName::new(name).unwrap()));
         let cursor = LockName::new("c").unwrap();
-        let pages = [Page::last(names("b c e")), Page::and_more(names("a c"), cursor.clone())];
+        let pages = Pair { old: Page::last(names("b c e")), new: Page::and_more(names("a c"), cursor.clone()) };
         let (by_name, next) = merge_pages(pages, |name| name);
         assert_eq!((Vec::from_iter(by_name.into_keys()), next), (names("a b c"), Some(cursor)));
     }

@@ -16,6 +16,7 @@ mod history;
 mod holders;
 mod offset;
 mod outsiders;
+mod pair;
 mod preflight;
 mod record;
 mod services;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::clients::Clients;
+use super::pair::Side;
 use super::record::Id;
-use super::services::ROLES;
 use crate::backend::{TRIAL_PREFIX, is_in_namespace};
 use crate::{Error, ErrorKind, Holder, LockName, OwnerId, Result};
 
@@ -64,17 +64,20 @@ impl Outsider {
 
 pub(super) async fn find(clients: &Clients, id: &Id) -> Result<Outsiders> {
     let mut listed = clients.on_both(async |client| client.list("").await).await?;
-    for holders in &mut listed {
+    for side in Side::BOTH {
         // Each namespace has its own migration.
-        holders.retain(|holder| !is_own_lock(&holder.name) && !is_in_namespace(&holder.name));
+        listed[side].retain(|holder| !is_own_lock(&holder.name) && !is_in_namespace(&holder.name));
     }
-    let mut found =
-        read_locks(clients, id, listed.iter().flatten().map(|holder| holder.name.clone()).collect()).await?;
+    let names = BTreeSet::from_iter(listed.old.iter().chain(&listed.new).map(|holder| holder.name.clone()));
+    let mut found = read_locks(clients, id, names).await?;
     // A short job may have released its lock since.
-    for (service, holders) in listed.into_iter().enumerate() {
-        let unmarked = holders.into_iter().filter(|holder| !id.is_marked(holder));
-        let activity = Activity::Holds;
-        found.claims.extend(unmarked.map(|claim| Outsider { service, activity, claim, is_suspect: false }));
+    for (side, holders) in listed.with_sides() {
+        let service = side.position();
+        for claim in holders {
+            if !id.is_marked(&claim) {
+                found.claims.push(Outsider { service, activity: Activity::Holds, claim, is_suspect: false });
+            }
+        }
     }
     for delay in DELAYS {
         let suspects = found.claims.iter().filter(|outsider| outsider.is_suspect);
@@ -109,27 +112,38 @@ async fn read_locks(clients: &Clients, id: &Id, names: BTreeSet<LockName>) -> Re
 
 async fn read_lock(clients: &Clients, id: &Id, name: LockName) -> Result<Outsiders> {
     let holders = clients.on_both(async |client| client.lock(name.clone()).holders().await).await?;
-    let holds = |service: usize, claim: &Holder| holders[service].iter().any(|holder| holder.owner == claim.owner);
-    // A client keeps the old service's lock while it waits for an outsider on the new one.
-    let is_blocked = holders[1].iter().any(|holder| !id.is_marked(holder));
+    let holds = |side: Side, claim: &Holder| holders[side].iter().any(|holder| holder.owner == claim.owner);
+    let has_outsider_on_new = holders.new.iter().any(|holder| !id.is_marked(holder));
     let mut found = Outsiders::default();
-    for (service, client) in clients.0.iter().enumerate().filter(|(service, _)| !holders[*service].is_empty()) {
-        for mut claim in holders[service].iter().cloned() {
-            let is_suspect = id.unmark(&mut claim);
-            if !is_suspect || !(holds(1 - service, &claim) || (service == 0 && is_blocked)) {
-                found.claims.push(Outsider { service, activity: Activity::Holds, claim, is_suspect });
+    for side in Side::BOTH {
+        if holders[side].is_empty() {
+            continue;
+        }
+        let service = side.position();
+        // A client keeps the old service's lock while it waits for an outsider on the new one.
+        let is_blocked = side == Side::Old && has_outsider_on_new;
+        for mut claim in holders[side].iter().cloned() {
+            let is_marked = id.unmark(&mut claim);
+            let follows_protocol = is_marked && (holds(side.other(), &claim) || is_blocked);
+            if !follows_protocol {
+                found.claims.push(Outsider { service, activity: Activity::Holds, claim, is_suspect: is_marked });
             }
         }
         let name = name.clone();
-        let queue = client.call_backend(async move |backend| backend.queued_claims(&name).await).await;
-        let queue = queue.map_err(|error| error.in_context(ROLES[service])).or_else(|error| {
-            if !matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) {
-                return Err(error);
+        let response = clients[side].call_backend(async move |backend| backend.queued_claims(&name).await).await;
+        let queue = match response.map_err(|error| error.in_context(side.role())) {
+            Ok(queue) => queue,
+            Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {
+                found.waiters_error.get_or_insert(error);
+                continue;
             }
-            found.waiters_error.get_or_insert(error);
-            Ok(Vec::new())
-        })?;
-        for claim in queue.into_iter().filter(|claim| !holds(service, claim) && !id.is_marked(claim)) {
+            Err(error) => return Err(error),
+        };
+        for claim in queue {
+            if holds(side, &claim) || id.is_marked(&claim) {
+                continue;
+            }
+            // A service that stores no process ID for a waiter does not store its label either.
             let is_suspect = claim.pid.is_none();
             let activity = if is_suspect { Activity::WaitsUnidentified } else { Activity::Waits };
             found.claims.push(Outsider { service, activity, claim: claim.into_waiter(), is_suspect });

@@ -7,29 +7,31 @@ use super::copies;
 use super::record::NO_SWITCH;
 use super::services::{Service, Services};
 use crate::backend::TRIAL_PREFIX;
+use crate::client::Checks;
 use crate::{Attempt, Claim, Error, ErrorKind, Finding, Level, LockName, Result, TtlPer, report_progress};
 
 /// How many names the test lock can have. Some backends keep data for each name that was ever locked.
 const TRIAL_NAMES: u8 = 64;
 
 /// Checks both services, and then the migration. The quick checks write no record.
-pub(super) async fn run(services: &Services, ttl: Duration, is_quick: bool) -> Vec<Finding> {
-    let (old, new) =
-        join(check_service(&services.old, ttl, is_quick), check_service(&services.new, ttl, is_quick)).await;
+pub(super) async fn run(services: &Services, ttl: Duration, checks: Checks) -> Vec<Finding> {
+    let (old, new) = join(check_service(&services.old, ttl, checks), check_service(&services.new, ttl, checks)).await;
     let mut findings = [old, new].concat();
     if findings.iter().any(|finding| finding.level == Level::Refused) {
         return findings;
     }
     report_progress();
+    let is_quick = matches!(checks, Checks::Quick);
     match are_one_service(services, ttl).await {
         Ok(false) => {}
         // Locks do not need the permission to inspect.
         Err(error) if is_quick && error.kind() == ErrorKind::Denied => {}
-        result => {
-            let error = result.err().unwrap_or_else(same_service);
-            let is_same = error.kind() == ErrorKind::InvalidConfig;
-            let remedy = if is_same { "use another server, database or prefix for migrate_to" } else { "" };
-            findings.push(Finding::refused("migration", error, remedy));
+        Err(error) => {
+            findings.push(refusal(error));
+            return findings;
+        }
+        Ok(true) => {
+            findings.push(refusal(same_service()));
             return findings;
         }
     }
@@ -50,13 +52,21 @@ pub(super) async fn run(services: &Services, ttl: Duration, is_quick: bool) -> V
     findings
 }
 
+/// Returns the finding for two services that are the same, or that could not be compared.
+fn refusal(error: Error) -> Finding {
+    let is_same = error.kind() == ErrorKind::InvalidConfig;
+    let remedy = if is_same { "use another server, database or prefix for migrate_to" } else { "" };
+    Finding::refused("migration", error, remedy)
+}
+
 pub(super) fn same_service() -> Error {
     Error::new(ErrorKind::InvalidConfig, "url and migrate_to name the same service")
 }
 
-async fn check_service(service: &Service, ttl: Duration, is_quick: bool) -> Vec<Finding> {
-    let findings = service.call(async |backend| {
-        Ok(if is_quick { backend.quick_preflight(ttl).await } else { backend.preflight(ttl).await })
+async fn check_service(service: &Service, ttl: Duration, checks: Checks) -> Vec<Finding> {
+    let findings = service.call(async |backend| match checks {
+        Checks::Quick => Ok(backend.quick_preflight(ttl).await),
+        Checks::All => Ok(backend.preflight(ttl).await),
     });
     let named = findings.await.unwrap_or_default().into_iter().map(|finding| Finding {
         found: format!("{}: {}", service.role, finding.found),

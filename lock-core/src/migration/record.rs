@@ -1,7 +1,8 @@
-//! The watermark that says which service's fencing tokens are in use. Both services store it.
+//! The watermark that records which service's fencing tokens are in use. Both services store it.
 use std::fmt;
 
 use super::offset::MARGIN;
+use super::pair::{Pair, Side};
 use crate::{Error, ErrorKind, FencingToken, Holder, LockName, Result};
 
 /// The prefix of the names of all records.
@@ -18,7 +19,7 @@ pub(crate) fn is_record(name: &LockName) -> bool {
     name.as_str().starts_with(PREFIX)
 }
 
-/// How far a migration has come.
+/// The phase of a migration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Phase {
@@ -62,9 +63,10 @@ impl Id {
     }
 
     /// Returns the kinds of the old and the new service, as far as the name shows them.
-    pub(super) fn kinds(&self) -> [&str; 2] {
-        let kinds = self.name.as_str()[PREFIX.len()..].rsplit_once('/').unwrap_or_default().0;
-        kinds.split_once('-').unwrap_or((kinds, kinds)).into()
+    pub(super) fn kinds(&self) -> Pair<&str> {
+        let (kinds, _offset) = self.name.as_str()[PREFIX.len()..].rsplit_once('/').unwrap_or_default();
+        let (old, new) = kinds.split_once('-').unwrap_or((kinds, kinds));
+        Pair { old, new }
     }
 
     /// Returns the advice that follows "run" in a message.
@@ -74,7 +76,10 @@ impl Id {
 
     /// Returns the label that a claim stores. Its marker shows that the client takes part in this migration.
     pub(super) fn mark(&self, label: Option<&str>) -> String {
-        label.map_or_else(|| format!("[{}]", self.name), |label| format!("[{}] {label}", self.name))
+        match label {
+            Some(label) => format!("[{}] {label}", self.name),
+            None => format!("[{}]", self.name),
+        }
     }
 
     pub(super) fn is_marked(&self, holder: &Holder) -> bool {
@@ -90,6 +95,7 @@ impl Id {
         true
     }
 
+    /// Decodes a watermark. See [`Record::watermark`].
     pub(super) fn record(&self, watermark: u64) -> Record {
         match watermark / SWITCH_UNIT {
             0 => Record { switches: 0, offset: self.token_offset },
@@ -107,6 +113,7 @@ pub(super) struct Record {
 }
 
 impl Record {
+    /// Encodes the record as the value that the services store.
     pub(super) fn watermark(self) -> u64 {
         self.switches * SWITCH_UNIT + self.offset / MARGIN
     }
@@ -119,9 +126,12 @@ impl Record {
         }
     }
 
-    /// Takes something of the old and of the new service. Returns that of the service whose tokens are in use first.
-    pub(super) fn active_first<T>(self, [old, new]: [T; 2]) -> [T; 2] {
-        if self.phase() == Phase::Switched { [new, old] } else { [old, new] }
+    /// Returns the service whose tokens are in use.
+    pub(super) fn active(self) -> Side {
+        match self.phase() {
+            Phase::NotSwitched | Phase::SwitchedBack => Side::Old,
+            Phase::Switched => Side::New,
+        }
     }
 
     /// Converts a token of the active service to the one that the application sees.

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use futures_util::future::{join, try_join};
 use tokio::time::Instant;
 
+use super::pair::{Pair, Side};
 use super::record::{Id, Record};
 use crate::keeper::HighestTokens;
 use crate::util::lock;
@@ -27,7 +28,8 @@ impl Service {
     {
         lock(&self.awaited_since).get_or_insert_with(Instant::now);
         let response = request(&*self.backend).await;
-        if !response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable) {
+        let is_unavailable = response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
+        if !is_unavailable {
             *lock(&self.awaited_since) = None;
         }
         response.map_err(|error| error.in_context(self.role))
@@ -45,8 +47,6 @@ pub(super) struct Services {
     pub(super) id: Id,
 }
 
-pub(super) const ROLES: [&str; 2] = ["old service", "new service"];
-
 impl Services {
     pub(super) fn new(old: Arc<dyn Backend>, new: Arc<dyn Backend>, id: Id) -> Self {
         let service = |backend, role| Service {
@@ -55,7 +55,14 @@ impl Services {
             role,
             awaited_since: Mutex::default(),
         };
-        Self { old: service(old, ROLES[0]), new: service(new, ROLES[1]), id }
+        Self { old: service(old, Side::Old.role()), new: service(new, Side::New.role()), id }
+    }
+
+    pub(super) fn get(&self, side: Side) -> &Service {
+        match side {
+            Side::Old => &self.old,
+            Side::New => &self.new,
+        }
     }
 
     pub(super) fn both(&self) -> [&Service; 2] {
@@ -64,23 +71,28 @@ impl Services {
 
     /// Returns the service whose response has been awaited the longest.
     pub(super) fn unresponsive(&self) -> Option<&'static str> {
-        let awaited =
-            self.both().into_iter().filter_map(|service| Some(((*lock(&service.awaited_since))?, service.role)));
-        awaited.min().map(|(_, role)| role)
+        let awaited = self.both().into_iter().filter_map(|service| {
+            let since = (*lock(&service.awaited_since))?;
+            Some((since, service.role))
+        });
+        let (_, role) = awaited.min()?;
+        Some(role)
     }
 
     /// Runs a request on both services concurrently, and fails as soon as one does.
-    pub(super) async fn on_both<'a, T, F>(&'a self, request: impl Fn(&'a dyn Backend) -> F) -> Result<[T; 2]>
+    pub(super) async fn on_both<'a, T, F>(&'a self, request: impl Fn(&'a dyn Backend) -> F) -> Result<Pair<T>>
     where
         F: Future<Output = Result<T>>,
     {
-        try_join(self.old.call(&request), self.new.call(&request)).await.map(Into::into)
+        let (old, new) = try_join(self.old.call(&request), self.new.call(&request)).await?;
+        Ok(Pair { old, new })
     }
 
     /// Returns a value only once both services have it, so that it survives the loss of either copy.
     pub(super) async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         let (old, new) = join(self.old.raise_watermark(name, to), self.new.raise_watermark(name, to)).await;
-        let (old, new) = (old.map_err(Error::with_possible_effect)?, new.map_err(Error::with_possible_effect)?);
+        let old = old.map_err(Error::with_possible_effect)?;
+        let new = new.map_err(Error::with_possible_effect)?;
         if old != new {
             let behind = if old < new { &self.old } else { &self.new };
             behind.raise_watermark(name, old.max(new)).await?;
@@ -90,7 +102,7 @@ impl Services {
 
     /// Reads the record without repairing a copy, which needs no permission to write.
     pub(super) async fn read_record(&self) -> Result<Record> {
-        let [old, new] = self.on_both(|backend| backend.raise_watermark(&self.id.name, 0)).await?;
+        let Pair { old, new } = self.on_both(|backend| backend.raise_watermark(&self.id.name, 0)).await?;
         Ok(self.id.record(old.max(new)))
     }
 }

@@ -11,9 +11,10 @@ use super::copies::{self, Copies};
 use super::history::{History, discard};
 use super::offset::{MARGIN, offset_between};
 use super::outsiders::{self, Outsiders};
+use super::pair::{Pair, Side};
 use super::preflight::same_service;
 use super::record::{Id, NO_SWITCH, Phase, Record};
-use super::services::{ROLES, Services};
+use super::services::Services;
 use crate::backend::is_in_namespace;
 use crate::{Error, ErrorKind, Finding, LockClientBuilder, LockGuard, LockName, Result};
 
@@ -74,12 +75,14 @@ impl Migration {
     /// [`InvalidConfig`](ErrorKind::InvalidConfig) unless both backends have watermarks.
     pub fn builder(services: [LockClientBuilder; 2], kinds: &str, token_offset: u64) -> Result<LockClientBuilder> {
         let id = Id::new(kinds, token_offset)?;
-        if let Some(side) = services.iter().position(|service| !service.capabilities().has_watermarks) {
-            let message = format!("migrate_to needs watermarks, which the {}'s backend lacks", ROLES[side]);
-            return Err(Error::new(ErrorKind::InvalidConfig, message));
+        for (side, service) in Side::BOTH.into_iter().zip(&services) {
+            if !service.capabilities().has_watermarks {
+                let message = format!("migrate_to needs watermarks, which the {}'s backend lacks", side.role());
+                return Err(Error::new(ErrorKind::InvalidConfig, message));
+            }
         }
         let [old, new] = services;
-        Ok(old.combine(new, |old, new| Arc::new(MigrationBackend(Services::new(old, new, id)))))
+        Ok(old.combine(new, |old, new| Arc::new(MigrationBackend { services: Services::new(old, new, id) })))
     }
 
     /// Opens the migration for its operator. The arguments are those of [`builder`](Self::builder).
@@ -88,7 +91,8 @@ impl Migration {
     ///
     /// [`InvalidName`](ErrorKind::InvalidName) if `kinds` cannot be part of a name.
     pub fn new(services: [LockClientBuilder; 2], kinds: &str, token_offset: u64) -> Result<Self> {
-        let clients = Clients(services.map(|service| service.without_takeover_delay().build()));
+        let [old, new] = services;
+        let clients = Pair { old, new }.map(|service| service.without_takeover_delay().build());
         Ok(Self { id: Id::new(kinds, token_offset)?, clients })
     }
 
@@ -109,7 +113,7 @@ impl Migration {
 
     /// Compares the configuration with the records of other migrations.
     pub async fn check_history(&self) -> HistoryFindings {
-        let (old, new) = match join(History::read(&self.clients.0[0]), History::read(&self.clients.0[1])).await {
+        let (old, new) = match join(History::read(&self.clients.old), History::read(&self.clients.new)).await {
             (Ok(old), Ok(new)) => (old, new),
             (Err(note), _) | (_, Err(note)) => return HistoryFindings { tokens: None, other: Some(note) },
         };
@@ -120,7 +124,7 @@ impl Migration {
                 HistoryFindings { tokens, other: None }
             }
             _ => HistoryFindings {
-                tokens: old.check_offset(self.id.kinds()[0], self.id.token_offset),
+                tokens: old.check_offset(self.id.kinds().old, self.id.token_offset),
                 other: old.check_direction(&new, &self.id),
             },
         }
@@ -132,7 +136,8 @@ impl Migration {
     ///
     /// If either service fails, or the record appears to be in use.
     pub async fn discard(&self, record: &LockName) -> Result<bool> {
-        discard(&self.clients.0, self.id.token_offset, record).await
+        let clients = [self.clients.old.clone(), self.clients.new.clone()];
+        discard(&clients, self.id.token_offset, record).await
     }
 
     /// Returns the clients that hold or wait for a lock on only one service.
@@ -157,20 +162,13 @@ impl Migration {
         // A switch that one service rejects would leave clients unable to repair that copy.
         let copies = self.raise_record(NO_SWITCH).await?;
         let mut record = copies.latest();
-        // An interrupted switch has a fresh offset. That of a rehearsal was computed for another service, or long ago.
-        if let Some(Finding { found, .. }) = copies.warning(&self.id).filter(|_| record.switches == 1 && !is_back)
-            && record.token(guards[1].token())? <= self.id.record(0).token(guards[0].token())?
-        {
-            let message = format!(
-                "{found}, and its offset is too low for the current tokens; if it was a rehearsal that no client used, \
-                 run {}; otherwise acquire a lock with it, which restores the other copy",
-                self.id.discard_command()
-            );
-            return Err(Error::new(ErrorKind::InvalidConfig, message));
+        if record.switches == 1 && !is_back {
+            self.check_not_rehearsal(copies, &guards)?;
         }
-        let [from, to] = if is_back { [1, 0] } else { [0, 1] };
+        let from = if is_back { Side::New } else { Side::Old };
+        let to = from.other();
         let names = if skips_copy { Vec::new() } else { self.copy_watermarks(from, to).await? };
-        if (record.phase() == Phase::Switched) == is_back {
+        if record.active() == from {
             let mut offset = offset_between(record.token(guards[from].token())?, guards[to].token())?;
             // A later migration from this service must not find an earlier one's record.
             let ids = names.iter().filter_map(Id::parse).chain([self.id.clone()]);
@@ -178,9 +176,8 @@ impl Migration {
             while used.contains(&offset) {
                 offset += MARGIN;
             }
-            for guard in &guards {
-                guard.confirm().await?;
-            }
+            guards.old.confirm().await?;
+            guards.new.confirm().await?;
             record = Record { switches: record.switches + 1, offset };
         }
         if record.switches > 0 {
@@ -191,34 +188,58 @@ impl Migration {
 
     /// Closes both clients.
     pub async fn close(&self, timeout: Duration) {
-        join(self.clients.0[0].close(timeout), self.clients.0[1].close(timeout)).await;
+        join(self.clients.old.close(timeout), self.clients.new.close(timeout)).await;
     }
 
-    async fn acquire_switch_locks(&self) -> Result<[LockGuard; 2]> {
-        let [old, new] = self.clients.0.each_ref().map(|client| client.lock(SWITCH_LOCK).wait(SWITCH_LOCK_TIMEOUT));
-        let explain = |side: usize, error: Error| match error.in_context(ROLES[side]) {
+    /// Fails if only one service records the switch, and its offset does not lift the new service's tokens above the
+    /// old one's. An interrupted switch has a fresh offset. That of a rehearsal was computed for another service, or
+    /// long ago.
+    fn check_not_rehearsal(&self, copies: Copies, guards: &Pair<LockGuard>) -> Result<()> {
+        let Some(Finding { found, .. }) = copies.warning(&self.id) else { return Ok(()) };
+        let token_after_switch = copies.latest().token(guards.new.token())?;
+        let token_before_switch = self.id.record(0).token(guards.old.token())?;
+        if token_after_switch <= token_before_switch {
+            let message = format!(
+                "{found}, and its offset is too low for the current tokens; if it was a rehearsal that no client used, \
+                 run {}; otherwise acquire a lock with it, which restores the other copy",
+                self.id.discard_command()
+            );
+            return Err(Error::new(ErrorKind::InvalidConfig, message));
+        }
+        Ok(())
+    }
+
+    async fn acquire_switch_locks(&self) -> Result<Pair<LockGuard>> {
+        let old_lock = self.clients.old.lock(SWITCH_LOCK).wait(SWITCH_LOCK_TIMEOUT);
+        let new_lock = self.clients.new.lock(SWITCH_LOCK).wait(SWITCH_LOCK_TIMEOUT);
+        let explain = |side: Side, error: Error| match error.in_context(side.role()) {
             error if error.kind() == ErrorKind::Timeout => error.followed_by("; ", "another switch is running"),
             error => error,
         };
-        let old = old.acquire().await.map_err(|error| explain(0, error))?;
-        if new.inspect().await.is_ok_and(|seen| seen.is_some_and(|seen| seen.owner == old.owner().to_string())) {
+        let old = old_lock.acquire().await.map_err(|error| explain(Side::Old, error))?;
+        if let Ok(Some(holder)) = new_lock.inspect().await
+            && holder.owner == old.owner().to_string()
+        {
             return Err(same_service());
         }
-        Ok([old, new.acquire().await.map_err(|error| explain(1, error))?])
+        let new = new_lock.acquire().await.map_err(|error| explain(Side::New, error))?;
+        Ok(Pair { old, new })
     }
 
     /// Returns the names of the watermarks that were copied.
-    async fn copy_watermarks(&self, from: usize, to: usize) -> Result<Vec<LockName>> {
-        let mut names = self.clients.0[from].list_watermarks().await.map_err(|error| error.in_context(ROLES[from]))?;
+    async fn copy_watermarks(&self, from: Side, to: Side) -> Result<Vec<LockName>> {
+        let mut names = self.clients[from].list_watermarks().await.map_err(|error| error.in_context(from.role()))?;
         // Each namespace has its own migration.
         names.retain(|name| !is_in_namespace(name));
-        let raise = async |side: usize, name: &LockName, to| {
-            let raised = self.clients.0[side].raise_watermark(name, to).await;
-            raised
-                .map_err(|error| error.in_context(format_args!("cannot copy the watermark {name:?}: {}", ROLES[side])))
+        let raise = async |side: Side, name: &LockName, value| {
+            let raised = self.clients[side].raise_watermark(name, value).await;
+            let role = side.role();
+            raised.map_err(|error| error.in_context(format_args!("cannot copy the watermark {name:?}: {role}")))
         };
-        let copies =
-            stream::iter(&names).map(async |name| raise(to, name, raise(from, name, 0).await?).await.map(drop));
+        let copies = stream::iter(&names).map(async |name| {
+            let value = raise(from, name, 0).await?;
+            raise(to, name, value).await.map(drop)
+        });
         copies.buffer_unordered(CONCURRENT_COPIES).try_collect::<()>().await?;
         Ok(names)
     }
