@@ -146,8 +146,10 @@ impl Lock {
 
     async fn request(&self, attempts: Attempts) -> Result<Option<LockGuard>> {
         let wait = self.metrics.begin_wait();
-        let outcome = with_takeover(self, attempts, |lock| lock.reserve(attempts)).await;
-        let outcome = outcome.and_then(|guard| guard.map(|guard| guard.receive().map(|()| guard)).transpose());
+        let outcome = match with_takeover(self, attempts, |lock| lock.reserve(attempts)).await {
+            Ok(Some(guard)) => guard.receive().map(|()| Some(guard)),
+            not_granted => not_granted,
+        };
         wait.finish(&outcome);
         outcome
     }
@@ -171,8 +173,9 @@ impl Lock {
                 // A caller that retries without a backoff must not block its runtime.
                 consume_budget().await;
             }
-            let Some(outcome) = spawned? else { return Ok(None) };
-            Ok(outcome.await.map_err(|_| gone())??.map(|lease| LockGuard::new(lease, context)))
+            let Some(receiver) = spawned? else { return Ok(None) };
+            let Ok(outcome) = receiver.await else { return Err(gone()) };
+            Ok(outcome?.map(|lease| LockGuard::new(lease, context)))
         }
     }
 
@@ -203,20 +206,21 @@ impl Lock {
         let deadline = if let Attempts::Until(deadline) = attempts { Some(deadline) } else { None };
         context.check_backlog(&name, deadline, &self.metrics)?;
         let (outcome, receiver) = oneshot::channel();
-        let (deadline, ticket) = match deadline {
-            Some(deadline) => (deadline, ticket.unwrap_or_else(|| context.queues.join(&name, mode))),
-            None => (NEVER, context.queues.bypass(&name, mode)),
+        let ticket = match attempts {
+            Attempts::Until(_) => ticket.unwrap_or_else(|| context.queues.join(&name, mode)),
+            Attempts::One | Attempts::UnlessHeldLocally => context.queues.bypass(&name, mode),
         };
         let mut claim = Claim::of(context.new_owner(), About::of(context.process.id), name, self.options.ttl());
         claim.mode = mode;
         claim.may_queue = matches!(attempts, Attempts::Until(_));
         claim.about.label.clone_from(&self.options.label);
         let retry_period = context.service.timeouts.retry_period();
+        let retries_until = if self.options.retries_hiccups { Some(context.clock.now() + retry_period) } else { None };
         let options = AcquireOptions {
-            deadline,
+            deadline: deadline.unwrap_or(NEVER),
             finishes_first_attempt: self.options.finishes_first_attempt,
             follows_response: self.options.follows_response,
-            retries_until: self.options.retries_hiccups.then(|| context.clock.now() + retry_period),
+            retries_until,
         };
         // With a takeover delay, the lock's own options apply only after it.
         let has_delay = context.settings.capabilities.takeover_delay.is_some();

@@ -56,14 +56,22 @@ fn tokio_permits_blocking() -> bool {
 fn has_task_budget() -> bool {
     let mut context = Context::from_waker(Waker::noop());
     let _restore_on_drop = coop::poll_proceed(&mut context);
-    (0..=u8::MAX).any(|_| coop::poll_proceed(&mut context).map(|unit| unit.made_progress()).is_pending())
+    for _ in 0..=u8::MAX {
+        match coop::poll_proceed(&mut context) {
+            Poll::Ready(unit) => unit.made_progress(),
+            Poll::Pending => return true,
+        }
+    }
+    false
 }
 
 /// Returns whether this thread runs a scheduler, which defers the wakeup of a task that yields.
 fn is_on_scheduler() -> bool {
     let signal = Signal::new();
-    let _ = pin!(yield_now()).poll(&mut Context::from_waker(&Waker::from(Arc::clone(&signal))));
-    !signal.take()
+    let waker = Waker::from(Arc::clone(&signal));
+    let _ = pin!(yield_now()).poll(&mut Context::from_waker(&waker));
+    let was_woken_immediately = signal.take();
+    !was_woken_immediately
 }
 
 /// A waker that unparks the thread that created it.
@@ -77,6 +85,7 @@ impl Signal {
         Arc::new(Self { thread: thread::current(), is_set: AtomicBool::new(false) })
     }
 
+    /// Clears the signal, and returns whether it was set.
     fn take(&self) -> bool {
         self.is_set.swap(false, Ordering::Acquire)
     }

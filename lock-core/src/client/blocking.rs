@@ -121,10 +121,13 @@ impl LockGuard {
     /// A worker that drops its tasks at shutdown does not look like async code. But if a task's destructor blocked on
     /// a keeper in the same runtime, the worker would never get to cancel that keeper.
     pub(crate) fn check_runtime(&self) -> Result<()> {
-        let Some(runtime) = Handle::try_current().ok().filter(|_| self.context.is_on_external_runtime) else {
+        let Ok(runtime) = Handle::try_current() else { return Ok(()) };
+        if !self.context.is_on_external_runtime {
             return Ok(());
-        };
-        if let Poll::Ready(Err(_)) = pin!(runtime.spawn(async {})).poll(&mut Context::from_waker(Waker::noop())) {
+        }
+        // A runtime that is shutting down cancels a new task immediately.
+        let probe = pin!(runtime.spawn(async {}));
+        if let Poll::Ready(Err(_)) = probe.poll(&mut Context::from_waker(Waker::noop())) {
             return Err(Error::new(ErrorKind::Unsupported, "cannot block in a runtime that is shutting down"));
         }
         Ok(())

@@ -170,16 +170,18 @@ impl LockGuard {
     /// ```
     pub async fn extend(&self, ttl: Duration) -> Result<()> {
         self.context.check_process()?;
-        let (lease, capabilities, left) = (&self.lease, &self.context.settings.capabilities, self.remaining());
+        let lease = &self.lease;
+        let capabilities = &self.context.settings.capabilities;
+        let remaining = self.remaining();
         let name = lease.name();
-        // A busy service may have granted less than its own minimum, and less than is left of the grant before.
-        let ttl = if ttl == lease.ttl() { ttl.max(capabilities.ttl_min).max(left) } else { ttl };
+        // A busy service may have granted less than its own minimum, and less than remains of the previous grant.
+        let ttl = if ttl == lease.ttl() { ttl.max(capabilities.ttl_min).max(remaining) } else { ttl };
         check_ttl(ttl, capabilities)?;
         if !lease.is_held() {
             return Err(lease.ended_error());
         }
-        if ttl < left {
-            let message = format!("lock {name:?}: invalid TTL {ttl:?}: expected at least the remaining {left:?}");
+        if ttl < remaining {
+            let message = format!("lock {name:?}: invalid TTL {ttl:?}: expected at least the remaining {remaining:?}");
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
         let fixed = lease.longest_ttl();
@@ -295,38 +297,43 @@ impl LockGuard {
 
     /// Releases the locks concurrently. All releases start with the first poll.
     pub(crate) async fn release_all(guards: &[Self]) -> Vec<Result<Release>> {
+        let started = Vec::from_iter(guards.iter().map(Self::start_release));
         let mut outcomes = Vec::new();
-        for release in Vec::from_iter(guards.iter().map(Self::start_release)) {
+        for release in started {
             outcomes.push(release.await);
         }
         outcomes
     }
 
+    /// Starts the release immediately, and returns a future for its result.
     fn start_release(&self) -> impl Future<Output = Result<Release>> {
-        let begun = self.begin_release();
+        let requested = self.request_release();
         async move {
-            match begun? {
-                Some(answer) => answer.await.unwrap_or_else(|_| self.lease.release()),
+            match requested? {
+                Some(response) => response.await.unwrap_or_else(|_| self.lease.release()),
                 None => Ok(Release::NotHeld),
             }
         }
     }
 
-    /// Ends the lease and asks the keeper to give the grant back; `None` when it was lost.
-    fn begin_release(&self) -> Result<Option<oneshot::Receiver<Result<Release>>>> {
+    /// Ends the lease, and sends the release command to the keeper. Returns `None` if there is no response to wait for,
+    /// because the lease was lost or the keeper has ended.
+    fn request_release(&self) -> Result<Option<oneshot::Receiver<Result<Release>>>> {
         self.context.check_process()?;
         // Before the lease ends, which wakes the keeper: it must know by then that a caller waits for the response.
-        let (reply, answer) = oneshot::channel();
-        let answer = self.lease.commands.push(Command::Release { reply }).then_some(answer);
+        let (reply, response) = oneshot::channel();
+        let is_queued = self.lease.commands.push(Command::Release { reply });
         self.was_released.store(true, Ordering::Relaxed);
-        if self.lease.end(End::Released).is_some() {
+        let loss = self.lease.end(End::Released);
+        if loss.is_some() {
             return Ok(None);
         }
-        match answer {
-            Some(answer) => Ok(Some(answer)),
-            // The keeper has come to its end.
-            None => self.lease.release().map(|_| None),
+        if !is_queued {
+            // The keeper has ended. Return the error of its release, if any.
+            self.lease.release()?;
+            return Ok(None);
         }
+        Ok(Some(response))
     }
 }
 

@@ -45,7 +45,10 @@ impl Lock {
 
     /// Returns the name that was passed to [`LockClient::lock`], even if it is invalid.
     pub fn name(&self) -> &str {
-        self.name.as_ref().map_or_else(|invalid| invalid.as_str(), LockName::as_str)
+        match &self.name {
+            Ok(name) => name.as_str(),
+            Err(invalid) => invalid,
+        }
     }
 
     /// Returns the mode in which the lock is requested: exclusive, unless it is [`shared`](Self::shared).
@@ -60,9 +63,11 @@ impl Lock {
 
     /// Also counts the lock's holds in the gauge of `role`.
     pub(crate) fn in_role(self, role: Role) -> Self {
-        Self { metrics: self.client.context().metrics.in_role(&self.metrics, role, self.name.as_ref().ok()), ..self }
+        let metrics = self.client.context().metrics.in_role(&self.metrics, role, self.name.as_ref().ok());
+        Self { metrics, ..self }
     }
 
+    /// Returns the name. An invalid one is parsed again, to produce its error.
     pub(crate) fn valid_name(&self) -> Result<LockName> {
         self.name.clone().or_else(LockName::new)
     }

@@ -170,7 +170,8 @@ impl LockClient {
         &self,
         read_page: impl Fn(Arc<dyn Backend>, Option<LockName>) -> F,
     ) -> Result<Vec<T>> {
-        let (mut found, mut after) = (Vec::new(), None);
+        let mut found = Vec::new();
+        let mut after = None;
         loop {
             let page = self.call_backend(|backend| read_page(backend, after.clone())).await?;
             found.extend(page.items);
@@ -208,9 +209,11 @@ impl LockClient {
                 Checks::All => backend.preflight(ttl).await,
             };
             if findings.is_empty() {
-                // This backend has no checks of its own. Any request shows whether the service is there.
-                let silent = backend.inspect(&LockName::new("preflight")?).await.err();
-                if let Some(error) = silent.filter(|error| error.kind() == ErrorKind::Unavailable) {
+                // This backend has no checks of its own. Any request shows whether the service is reachable.
+                let probe = backend.inspect(&LockName::new("preflight")?).await;
+                if let Err(error) = probe
+                    && error.kind() == ErrorKind::Unavailable
+                {
                     return Err(error);
                 }
             }
@@ -277,7 +280,8 @@ impl LockClient {
             ("a cleanup", context.keepers.has_pending_cleanups()),
             ("a slow call", context.service.wait_for_no_slow_calls().now_or_never().is_none()),
         ];
-        leftovers.into_iter().find_map(|(what, remains)| remains.then_some(what))
+        let (what, _) = leftovers.into_iter().find(|(_, remains)| *remains)?;
+        Some(what)
     }
 
     pub(crate) fn context(&self) -> &Arc<ClientContext> {
@@ -295,7 +299,7 @@ impl LockClient {
         F: Future<Output = Result<T>> + Send + 'static,
     {
         self.context().check_open()?;
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let call = call(Arc::clone(&self.context().service.backend));
         let client = self.clone();
         self.inner.background.spawn(Box::pin(async move {
@@ -316,11 +320,11 @@ impl LockClient {
             // The caller may have been cancelled.
             let _ = reply.send(result);
         }))?;
-        answer.await.unwrap_or_else(|_| Err(gone()))
+        response.await.unwrap_or_else(|_| Err(gone()))
     }
 }
 
-/// The error of a call whose task in the background has ended without an answer.
+/// Returns the error for a call whose background task has ended without a response.
 pub(crate) fn gone() -> Error {
     Error::new(ErrorKind::Closed, "the client's runtime was shut down, or its backend panicked")
 }

@@ -36,14 +36,16 @@ impl LockOptions {
 
     /// Lowers the default TTL to the backend's maximum.
     pub(crate) fn limit_default_ttl(&mut self, capabilities: &Capabilities) {
-        self.ttl = self.ttl.or((capabilities.ttl_max < TTL).then_some(capabilities.ttl_max));
+        if self.ttl.is_none() && capabilities.ttl_max < TTL {
+            self.ttl = Some(capabilities.ttl_max);
+        }
     }
 
     pub(crate) fn delays_release(&self) -> bool {
         !self.hold.min_hold.is_zero()
     }
 
-    /// Refuses options that are not allowed.
+    /// Rejects options that are invalid, or that the backend does not support.
     pub(crate) fn check(&self, capabilities: &Capabilities) -> Result<()> {
         let invalid = |message| Err(Error::new(ErrorKind::InvalidConfig, message));
         if self.mode == Mode::Shared && capabilities.takeover_delay.is_some() {
@@ -75,11 +77,10 @@ impl LockOptions {
     }
 }
 
-/// # Errors
-///
-/// InvalidConfig when the backend takes no such ttl.
+/// Fails with `InvalidConfig` if `ttl` is outside the backend's range.
 pub(crate) fn check_ttl(ttl: Duration, capabilities: &Capabilities) -> Result<()> {
-    let (min, max) = (capabilities.shortest_ttl(), capabilities.ttl_max);
+    let min = capabilities.shortest_ttl();
+    let max = capabilities.ttl_max;
     if (min..=max).contains(&ttl) {
         return Ok(());
     }

@@ -1,4 +1,5 @@
 //! Runs a closure under a lock.
+use std::any::Any;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::{Pin, pin};
@@ -49,6 +50,12 @@ impl Lock {
     }
 }
 
+/// How a body has ended.
+enum Finished<T> {
+    Returned(T),
+    Panicked(Box<dyn Any + Send>),
+}
+
 /// Runs `body` while all `guards` are held, and then releases them. After a loss, the caller has to drop them.
 pub(crate) async fn run_under<B: Future>(
     guards: &[LockGuard],
@@ -64,22 +71,26 @@ pub(crate) async fn run_under<B: Future>(
             }
             match catch_unwind(AssertUnwindSafe(|| body.as_mut().poll(cx))) {
                 Ok(Poll::Pending) => Poll::Pending,
-                Ok(Poll::Ready(value)) => {
-                    Poll::Ready(guards.iter().try_for_each(LockGuard::check_not_lost).map(|()| Ok(value)))
-                }
-                Err(panic) => Poll::Ready(Ok(Err(panic))),
+                Ok(Poll::Ready(value)) => match guards.iter().try_for_each(LockGuard::check_not_lost) {
+                    Ok(()) => Poll::Ready(Ok(Finished::Returned(value))),
+                    Err(error) => Poll::Ready(Err(error)),
+                },
+                Err(panic) => Poll::Ready(Ok(Finished::Panicked(panic))),
             }
         })
         .await?
     };
     // The work is done, and a failed release is logged and retried in the background.
     LockGuard::release_all(guards).await;
-    let value = finished.unwrap_or_else(|panic| resume_unwind(panic));
+    let value = match finished {
+        Finished::Returned(value) => value,
+        Finished::Panicked(panic) => resume_unwind(panic),
+    };
     for guard in guards {
         // The client may have noticed a loss between the check above and the start of the release. Only a missing
         // grant can be older than that check.
         let was_gone_before_release = guard.loss() == Some(LossReason::Gone);
-        // A delayed release cannot tell whether the loss came before or after the end of the body.
+        // A delayed release cannot show whether the loss came before or after the end of the body.
         if was_gone_before_release || (!delays_release && guard.was_gone_at_release()) {
             return Err(guard.ended_error());
         }

@@ -34,7 +34,7 @@ pub(crate) async fn with_takeover<F: Future<Output = Result<Option<LockGuard>>>>
 }
 
 /// Returns the `guards` of `locks` once no earlier holder has a lease. Their delays run concurrently. It fails with
-/// `Lost` only if the caller has the time to start again.
+/// `Lost` only if the caller has enough time left to start again.
 ///
 /// If the future is dropped, the takeover is completed in the background, and the locks are then released. Otherwise
 /// callers that always give up early would never get past an open mark.
@@ -42,8 +42,10 @@ pub(crate) async fn take_over(locks: &[Lock], guards: Vec<LockGuard>, attempts: 
     let client = &locks[0].client;
     let Some(delay) = client.capabilities().takeover_delay else { return Ok(guards) };
     let deadline = if let Attempts::Until(deadline) = attempts { deadline } else { client.context().clock.now() };
-    let granted = locks.iter().zip(guards).map(|(lock, guard)| GrantedLock { lock: lock.clone(), guard, deadline });
-    let granted = Vec::from_iter(granted);
+    let mut granted = Vec::new();
+    for (lock, guard) in locks.iter().zip(guards) {
+        granted.push(GrantedLock { lock: lock.clone(), guard, deadline });
+    }
     let (reply, result) = oneshot::channel();
     client.inner.background.spawn(Box::pin(async move {
         let _ = reply.send(complete(granted, delay).await);
@@ -57,13 +59,16 @@ pub(crate) async fn take_over(locks: &[Lock], guards: Vec<LockGuard>, attempts: 
     }
 }
 
+/// Waits for the previous holders of all `locks`, opens their marks, and applies their own hold options.
 async fn complete(locks: Vec<GrantedLock>, delay: Duration) -> Result<Vec<LockGuard>> {
     let client = &locks[0].lock.client;
     let successor = Successor { delay, clock: &client.context().clock, listener: client.inner.takeover_listener };
     let seen = try_join_all(locks.iter().map(|lock| successor.wait_for_predecessor(lock))).await?;
     // All run to their end, since one that is cancelled would leave its mark open.
     let opened = join_all(locks.iter().zip(seen).map(|(lock, seen)| successor.open_mark(lock, seen))).await;
-    Result::<()>::from_iter(opened)?;
+    for result in opened {
+        result?;
+    }
     join_all(locks.iter().map(|granted| granted.guard.set_hold_options(granted.lock.options.hold))).await;
     Ok(locks.into_iter().map(|granted| granted.guard).collect())
 }

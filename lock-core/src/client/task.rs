@@ -1,3 +1,4 @@
+//! Runs tasks and timers on the client's runtime.
 use std::time::Duration;
 
 use tokio::sync::oneshot;
@@ -25,7 +26,13 @@ impl LockClient {
             };
             let _ = sender.send(result);
         }))?;
-        result.await.unwrap_or_else(|_| self.context().check_open().and(Err(gone())))
+        match result.await {
+            Ok(result) => result,
+            Err(_) => {
+                self.context().check_open()?;
+                Err(gone())
+            }
+        }
     }
 
     /// Sleeps on the client's runtime. It fails when the client is closed.

@@ -3,8 +3,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use super::Observer;
-use crate::client::block_on;
-use crate::client::run_under;
+use crate::client::{block_on, run_under};
 use crate::keeper::Observable;
 use crate::telemetry::Role;
 use crate::util::lock;
@@ -183,11 +182,14 @@ impl Election {
         self.lock.observe()
     }
 
+    /// Acquires the lock, and runs `work` for one term. Returns `None` if the candidate resigns meanwhile.
     async fn serve_term<B: Future>(&self, work: impl FnOnce(Arc<Lease>) -> B) -> Result<Option<B::Output>> {
-        let Some(guard) = self.has_resigned.unless_set(|| self.lock.acquire()).await.transpose()? else {
-            return Ok(None);
-        };
+        let Some(acquired) = self.has_resigned.unless_set(|| self.lock.acquire()).await else { return Ok(None) };
+        let guard = acquired?;
         *lock(&self.term) = Arc::downgrade(&guard.lease());
-        run_under(slice::from_ref(&guard), false, || self.has_resigned.unless_set(|| work(guard.lease()))).await
+        // An election has no `min_hold`.
+        let delays_release = false;
+        let work_until_resigned = || self.has_resigned.unless_set(|| work(guard.lease()));
+        run_under(slice::from_ref(&guard), delays_release, work_until_resigned).await
     }
 }

@@ -73,8 +73,8 @@ impl Lock {
             if last.as_ref().is_some_and(Leader::is_final) {
                 return None;
             }
-            let (observed, seen) = (lock.clone(), last);
-            let change = lock.client.in_background(async move { Ok(next_change(&observed, seen.as_ref()).await) });
+            let observed = lock.clone();
+            let change = lock.client.in_background(async move { Ok(next_change(&observed, last.as_ref()).await) });
             let leader = change.await.unwrap_or_else(Leader::Unknown);
             Some((leader.clone(), (lock, Some(leader))))
         });
@@ -135,7 +135,11 @@ impl Leader {
 }
 
 async fn read(lock: &Lock) -> Leader {
-    lock.inspect().await.map_or_else(Leader::Unknown, |holder| holder.map_or(Leader::Nobody, Leader::Is))
+    match lock.inspect().await {
+        Ok(Some(holder)) => Leader::Is(holder),
+        Ok(None) => Leader::Nobody,
+        Err(error) => Leader::Unknown(error),
+    }
 }
 
 /// Reads the lock until its state differs from `last`.
@@ -147,7 +151,8 @@ async fn next_change(lock: &Lock, last: Option<&Leader>) -> Leader {
     let mut watch_delay = Duration::ZERO;
     loop {
         let leader = read(lock).await;
-        if !last.is_some_and(|last| last.is_same(&leader)) {
+        let is_unchanged = last.is_some_and(|last| last.is_same(&leader));
+        if !is_unchanged {
             return leader;
         }
         if watch.is_empty() && !matches!(leader, Leader::Unknown(_)) {
@@ -156,8 +161,9 @@ async fn next_change(lock: &Lock, last: Option<&Leader>) -> Leader {
             watch.start(context, Target::Holder(name, seen), watch_delay, ());
         }
         let poll = context.clock.sleep_until(context.clock.now() + backoff.current);
-        if watch.hint_or_poll(poll).await.or_else(|| watch.try_hint()).is_some() {
-            // In case that this hint brings no change.
+        let hint = watch.hint_or_poll(poll).await.or_else(|| watch.try_hint());
+        if hint.is_some() {
+            // Delays the next watch, in case the next read shows no change.
             watch_delay = HINT_BACKOFF;
         } else {
             backoff.advance();

@@ -100,8 +100,11 @@ impl PeriodicJob {
         let job = self.clone();
         async move {
             let run = PeriodicRun::new(job.lock.clone(), job.period)?;
-            let Some(guard) = run.acquire(|_| ()).await? else { return Ok(Ok(None)) };
-            Ok(job.run_under(&run, guard, work).await?.transpose())
+            let work_result = match run.acquire(|_| ()).await? {
+                Some(guard) => job.run_under(&run, guard, work).await?,
+                None => None,
+            };
+            Ok(work_result.transpose())
         }
     }
 
@@ -139,7 +142,9 @@ impl PeriodicJob {
             while let Some(next) = job.is_stopped.unless_set(|| schedule.acquire_next()).await {
                 let (run, guard) = next?;
                 let mut has_started = false;
-                let (work, started) = (&mut work, &mut has_started);
+                // The `async move` block below must capture only references.
+                let work = &mut work;
+                let started = &mut has_started;
                 let attempt = job.run_under(&run, guard, |lease| async move {
                     *started = true;
                     // The error itself need not be `Send`. In the alternate form, anyhow's errors include their causes.

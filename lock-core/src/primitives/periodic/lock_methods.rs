@@ -5,8 +5,7 @@ use std::time::{Duration, SystemTime};
 use super::PeriodicRun;
 use super::period::{NO_PERIOD, start_time};
 use super::record::JobRecord;
-use crate::client::block_on;
-use crate::client::blocking_forms;
+use crate::client::{block_on, blocking_forms};
 use crate::{Lease, Lock, Result};
 
 impl Lock {
@@ -35,11 +34,14 @@ impl Lock {
         self
     }
 
+    /// [`every`](Self::every) is the usual way to run a periodic job: the equivalent of this method is
+    /// `lock.every(period).run_once(body)`, for a `body` that returns a `Result`.
+    ///
     /// Runs `body` under the lock, unless a client has already started it in the current period. Returns `None` if the
     /// run is skipped.
     ///
-    /// **If `body` returns a `Result`, use [`every`](Self::every)**: `run_once_per(..).await?;` discards that result
-    /// without a warning.
+    /// **If `body` returns a `Result`, use [`run_once`](crate::PeriodicJob::run_once)**: `run_once_per(..).await?;`
+    /// discards that result without a warning.
     ///
     /// The period is recorded before `body` starts, so the job runs **at most once** per period: a run that fails,
     /// panics or crashes counts too. To let another client retry, use [`succeed_once_per`](Self::succeed_once_per). The
@@ -97,10 +99,14 @@ impl Lock {
         }
     }
 
+    /// [`every`](Self::every) is the usual way to run a periodic job: the equivalent of this method is
+    /// `lock.every(period).record_on_success().run_once(body)`.
+    ///
     /// Like [`run_once_per`](Self::run_once_per), but records the period only after `body` has returned `Ok`.
     ///
-    /// **Prefer [`every`](Self::every) with [`record_on_success`](crate::PeriodicJob::record_on_success)**:
-    /// `succeed_once_per(..).await?;` discards the error of `body` without a warning.
+    /// **`succeed_once_per(..).await?;` discards the error of `body` without a warning.** With
+    /// [`record_on_success`](crate::PeriodicJob::record_on_success), the result is `Result<Option<T>, E>` instead of
+    /// `Option<Result<T, E>>`, so the compiler warns if it is ignored.
     ///
     /// Other clients wait for the outcome. After a failure, a crash or a loss of the lock, the next one runs the job
     /// again. It also does so if this client crashes between the success and the record, so the job must be idempotent.
@@ -147,6 +153,9 @@ impl Lock {
         }
     }
 
+    /// [`every`](Self::every) is the usual way to run a periodic job: the equivalent of this method is
+    /// `lock.every(period).run_once_blocking(body)`, for a `body` that returns a `Result`.
+    ///
     /// Blocks until [`run_once_per`](Self::run_once_per) completes, as [`run_blocking`](Self::run_blocking) does.
     ///
     /// # Errors
@@ -156,6 +165,9 @@ impl Lock {
         block_on(self.run_once_per(period, |lease| async { body(lease) }))?
     }
 
+    /// [`every`](Self::every) is the usual way to run a periodic job: the equivalent of this method is
+    /// `lock.every(period).record_on_success().run_once_blocking(body)`.
+    ///
     /// Blocks until [`succeed_once_per`](Self::succeed_once_per) completes, as [`run_blocking`](Self::run_blocking)
     /// does.
     ///

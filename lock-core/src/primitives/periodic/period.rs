@@ -62,7 +62,8 @@ impl Period {
         if Duration::from_secs(watermark) <= now + MAX_AHEAD {
             return Ok(watermark >= self.start);
         }
-        let [last, now] = [start_time(name, watermark)?, SystemTime::UNIX_EPOCH + now].map(format_rfc3339_seconds);
+        let last = format_rfc3339_seconds(start_time(name, watermark)?);
+        let now = format_rfc3339_seconds(SystemTime::UNIX_EPOCH + now);
         let message = format!(
             "the last period of {name:?} starts in the future, at {last}, and this host's time is {now}; correct the \
              wrong clock, and if it was that of the last run, delete the record with `lockctl reset`"
@@ -75,8 +76,9 @@ impl Period {
         if watermark.is_multiple_of(self.length.as_secs()) {
             return None;
         }
-        let [last, next] = [watermark, watermark.next_multiple_of(self.length.as_secs()).min(YEAR_9999)]
-            .map(|start| format_rfc3339_seconds(SystemTime::UNIX_EPOCH + Duration::from_secs(start)));
+        let format_time = |seconds| format_rfc3339_seconds(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
+        let last = format_time(watermark);
+        let next = format_time(watermark.next_multiple_of(self.length.as_secs()).min(YEAR_9999));
         Some(format!(
             "the job was skipped, although the last period of {name:?}, from {last}, is not a period of {}; if jobs \
              share this lock, name each with --job or Lock::job; if the period was changed, the job runs again from \

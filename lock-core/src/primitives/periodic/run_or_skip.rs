@@ -100,16 +100,19 @@ impl PeriodicRun {
     ///
     /// As for [`Lock::acquire`].
     pub async fn acquire(&self, warn: impl FnOnce(&str)) -> Result<Option<LockGuard>> {
-        let (skip, warning) = match self.acquire_unless_recorded().await {
-            Ok(Outcome::Acquired(guard)) => return Ok(self.may_start(warn).then_some(guard)),
+        match self.acquire_unless_recorded().await {
+            Ok(Outcome::Acquired(guard)) => {
+                if self.may_start(warn) {
+                    return Ok(Some(guard));
+                }
+            }
             Ok(Outcome::Recorded(watermark)) => match self.period.mismatch(&self.record.name, watermark) {
-                None => (Skip::Recorded, None),
-                warning => (Skip::OtherPeriod, warning),
+                None => self.report_skip(Skip::Recorded, None, warn),
+                Some(warning) => self.report_skip(Skip::OtherPeriod, Some(&warning), warn),
             },
-            Err(error) if error.kind() == ErrorKind::Timeout => (Skip::Held, None),
+            Err(error) if error.kind() == ErrorKind::Timeout => self.report_skip(Skip::Held, None, warn),
             Err(error) => return Err(error),
-        };
-        self.report_skip(skip, warning.as_deref(), warn);
+        }
         Ok(None)
     }
 
@@ -233,7 +236,8 @@ impl PeriodicRun {
                 self.lock.client.sleep(error.retry_delay(Duration::ZERO).min(limit)).await?;
             }
             Err(error) if !error.is_retryable() || self.clock().now() >= deadline => return Err(error),
-            _ => {}
+            // The period is not recorded, or there is time left to retry.
+            Ok(None) | Err(_) => {}
         }
         let guard = tokio::select! {
             biased;
@@ -241,7 +245,10 @@ impl PeriodicRun {
             watermark = self.until_recorded() => return watermark.map(Outcome::Recorded),
         };
         let recorded = self.retry(&guard, || self.recorded()).await?;
-        Ok(recorded.map_or(Outcome::Acquired(guard), Outcome::Recorded))
+        match recorded {
+            Some(watermark) => Ok(Outcome::Recorded(watermark)),
+            None => Ok(Outcome::Acquired(guard)),
+        }
     }
 
     /// Polls the watermark, so that a waiter does not wait for the end of another client's run.
@@ -262,7 +269,7 @@ impl PeriodicRun {
     async fn recorded(&self) -> Result<Option<u64>> {
         let watermark = self.record.read().await?;
         let is_recorded = self.period.is_recorded(&self.record.name, watermark, self.clock().unix_time())?;
-        Ok(is_recorded.then_some(watermark))
+        if is_recorded { Ok(Some(watermark)) } else { Ok(None) }
     }
 
     async fn raise(&self, guard: &LockGuard, to: u64) -> Result<()> {

@@ -16,10 +16,17 @@ const CLOCK_CHECK: Duration = Duration::from_secs(10);
 pub(super) struct Schedule {
     lock: Lock,
     length: Duration,
-    /// The start of the period of the last attempt, and what that period still needs.
-    last: Option<(u64, Remainder)>,
+    last: Option<LastAttempt>,
 }
 
+#[derive(Clone, Copy)]
+struct LastAttempt {
+    /// The start of the attempt's period.
+    period_start: u64,
+    remainder: Remainder,
+}
+
+/// What a period still needs after an attempt.
 #[derive(Clone, Copy)]
 enum Remainder {
     Nothing,
@@ -49,7 +56,7 @@ impl Schedule {
 
     /// Makes no further attempt in the period of `run`.
     pub(super) fn finish(&mut self, run: &PeriodicRun) {
-        self.last = Some((run.start(), Remainder::Nothing));
+        self.last = Some(LastAttempt { period_start: run.start(), remainder: Remainder::Nothing });
     }
 
     /// Reports a failed attempt, and plans a retry.
@@ -59,10 +66,12 @@ impl Schedule {
         let job = self.lock.options.job.as_deref();
         let cause = failure.as_str();
         log_event!(WARN, "lock.job_failed", %name, job, period = run.start(), %cause, %error, "periodic job failed");
-        let mut backoff =
-            if let Some(Remainder::Retry { backoff, .. }) = self.remainder(run) { backoff } else { BACKOFF };
+        let mut backoff = match self.remainder(run) {
+            Some(Remainder::Retry { backoff, .. }) => backoff,
+            Some(Remainder::Nothing) | None => BACKOFF,
+        };
         let at = self.lock.client.context().clock.now() + backoff.advance();
-        self.last = Some((run.start(), Remainder::Retry { at, backoff }));
+        self.last = Some(LastAttempt { period_start: run.start(), remainder: Remainder::Retry { at, backoff } });
     }
 
     /// Returns `error` if only a change of the program can fix it. An operator can fix the others while the loop runs,
@@ -80,12 +89,15 @@ impl Schedule {
         match self.remainder(run)? {
             Remainder::Nothing => Some(Duration::MAX),
             Remainder::Retry { at, .. } => {
-                Some(at.since(self.lock.client.context().clock.now())).filter(|delay| !delay.is_zero())
+                let delay = at.since(self.lock.client.context().clock.now());
+                if delay.is_zero() { None } else { Some(delay) }
             }
         }
     }
 
+    /// Returns `None` if there has been no attempt in the period of `run`.
     fn remainder(&self, run: &PeriodicRun) -> Option<Remainder> {
-        self.last.filter(|(start, _)| *start == run.start()).map(|(_, remainder)| remainder)
+        let last = self.last?;
+        if last.period_start == run.start() { Some(last.remainder) } else { None }
     }
 }

@@ -22,6 +22,7 @@ const SAMPLE: usize = 8;
 /// Longer than the gate's holder takes to find a free slot without a notification.
 const SWEEP_TIME: Duration = Duration::from_millis(2500);
 
+/// Returns the lock that is the gate of `slots`.
 pub(super) fn lock(slots: &Slots) -> Lock {
     let name = slots.template.name();
     let mut gate = slots.template.renamed(match slots.first {
@@ -31,7 +32,10 @@ pub(super) fn lock(slots: &Slots) -> Lock {
     gate.options.hold = HoldOptions::default();
     if slots.count > 1 {
         let mut label = format!("[{} permits]", slots.count);
-        label.extend(gate.options.label.iter().flat_map(|own| [" ", own]));
+        if let Some(own) = &gate.options.label {
+            label.push(' ');
+            label.push_str(own);
+        }
         while label.len() > LABEL_MAX {
             label.pop();
         }
@@ -72,11 +76,14 @@ pub(super) async fn untried(slots: &Slots) -> Untried {
         match limit_of(&holder) {
             Some(limit) if (slots.first + 1..slots.count).contains(&limit) => return Untried::From(limit),
             Some(_) => {}
+            // The holder states no limit, so check whether it leaves a free slot unused.
             None => {
                 let sample = candidates.by_ref().take(SAMPLE.min(slots.count - slots.first - 1));
                 let Some(slot) = free_slot(slots, sample).await else { continue };
                 sleep(SWEEP_TIME).await;
-                if gate.inspect().await.is_ok_and(|now| now.is_some_and(|now| now.owner == holder.owner)) {
+                if let Ok(Some(current)) = gate.inspect().await
+                    && current.owner == holder.owner
+                {
                     return Untried::Slot(slot);
                 }
             }
@@ -84,16 +91,23 @@ pub(super) async fn untried(slots: &Slots) -> Untried {
     }
 }
 
-/// A client of 98077d3 states no limit. The label may start with the marker of a migration.
+/// Parses the limit from a label with `[N permits]`, which may follow the marker of a migration. A client built from
+/// commit 98077d3 states no limit.
 fn limit_of(holder: &Holder) -> Option<usize> {
-    holder.label.as_deref()?.split_once(" permits]")?.0.rsplit_once('[')?.1.parse().ok()
+    let label = holder.label.as_deref()?;
+    let (before_unit, _) = label.split_once(" permits]")?;
+    let (_, limit) = before_unit.rsplit_once('[')?;
+    limit.parse().ok()
 }
 
-/// Returns a free slot of the `sample`, unless the lowest slot is free too: every limit includes that one.
+/// Returns a free slot of the `sample`, unless the lowest slot is free too: every limit includes that one. Returns
+/// `None` if a request fails.
 async fn free_slot(slots: &Slots, sample: impl Iterator<Item = usize>) -> Option<usize> {
     for slot in sample {
-        if slots.lock(slot).inspect().await.ok()?.is_none() {
-            return slots.lock(slots.first).inspect().await.ok()?.map(|_| slot);
+        let holder = slots.lock(slot).inspect().await.ok()?;
+        if holder.is_none() {
+            let lowest_holder = slots.lock(slots.first).inspect().await.ok()?;
+            return if lowest_holder.is_some() { Some(slot) } else { None };
         }
     }
     None

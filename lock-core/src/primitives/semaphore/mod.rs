@@ -1,3 +1,5 @@
+//! A semaphore: one lock for each permit, and a gate at which waiters queue.
+
 mod gate;
 mod permit;
 mod slot_locks;
@@ -10,12 +12,11 @@ use std::time::Duration;
 pub use self::permit::Permit;
 use self::slot_locks::Slots;
 use super::macros::{acquire_forms, lock_options};
-use crate::client::block_on;
-use crate::client::{Attempts, run_under, with_takeover};
+use crate::client::{Attempts, block_on, run_under, with_takeover};
 use crate::telemetry::Role;
 use crate::{Error, ErrorKind, Lease, Lock, LockClient, LockGuard, Result};
 
-/// The longest name that leaves room for the names of all slots.
+/// The longest suffix that a slot's lock adds to the semaphore's name.
 const LONGEST_SUFFIX: &str = "/permit/255";
 
 /// A distributed semaphore's name and settings, from [`LockClient::semaphore`]. It limits the number of concurrent
@@ -113,7 +114,8 @@ impl Semaphore {
     /// As for [`acquire`](Self::acquire).
     pub fn try_acquire(&self) -> impl Future<Output = Result<Option<Permit>>> + Send + use<> {
         let semaphore = self.clone();
-        async move { semaphore.request(false).await }
+        let may_wait = false;
+        async move { semaphore.request(may_wait).await }
     }
 
     /// Acquires a permit, runs `body` with its slot and its lease, and releases it, as [`Lock::run`] does.
@@ -163,22 +165,23 @@ impl Semaphore {
         self
     }
 
+    /// Acquires a permit, and records the outcome in the metrics.
     async fn request(&self, may_wait: bool) -> Result<Option<Permit>> {
         let wait = self.slots.template.metrics.begin_wait();
-        let outcome = async {
-            self.check()?;
-            let template = &self.slots.template;
-            let attempts = if may_wait { Attempts::Until(template.deadline()) } else { Attempts::One };
-            let reserve = |lock: &Lock| reserve(Slots { template: lock.clone(), ..self.slots }, attempts);
-            let Some(guard) = with_takeover(template, attempts, reserve).await? else {
-                return Ok(None);
-            };
-            guard.receive()?;
-            Ok(Some(Permit::new(guard.slot().expect("the guard is that of a permit"), guard)))
-        };
-        let outcome = outcome.await;
+        let outcome = self.reserve_and_receive(may_wait).await;
         wait.finish(&outcome);
         outcome
+    }
+
+    async fn reserve_and_receive(&self, may_wait: bool) -> Result<Option<Permit>> {
+        self.check()?;
+        let template = &self.slots.template;
+        let attempts = if may_wait { Attempts::Until(template.deadline()) } else { Attempts::One };
+        let reserve = |lock: &Lock| reserve(Slots { template: lock.clone(), ..self.slots }, attempts);
+        let Some(guard) = with_takeover(template, attempts, reserve).await? else { return Ok(None) };
+        guard.receive()?;
+        let slot = guard.slot().expect("the guard is that of a permit");
+        Ok(Some(Permit::new(slot, guard)))
     }
 
     fn check(&self) -> Result<()> {

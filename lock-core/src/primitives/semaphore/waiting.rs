@@ -106,7 +106,10 @@ async fn try_without_gate(slots: &Slots, gate: &mut Lock, deadline: BootTime) ->
     };
     tokio::select! {
         biased;
-        tried = attempt => tried.or_else(|error| if error.kind().is_transient() { Ok(None) } else { Err(error) }),
+        tried = attempt => match tried {
+            Err(error) if error.kind().is_transient() => Ok(None),
+            tried => tried,
+        },
         () = context.clock.sleep_until(deadline.min(context.clock.now() + context.service.overdue())) => Ok(None),
     }
 }
@@ -202,8 +205,9 @@ impl Search<'_> {
             self.refusals += 1;
             if self.refusals == FEW_REFUSALS.min(self.slots.count - self.slots.first) {
                 let backoff = Backoff::new(HINT_BACKOFF, MAX_BACKOFF);
-                (self.slots.first..self.slots.count)
-                    .for_each(|slot| self.watch(Hint { slot, backoff }, Duration::ZERO));
+                for slot in self.slots.first..self.slots.count {
+                    self.watch(Hint { slot, backoff }, Duration::ZERO);
+                }
             }
         }
         Ok(None)
@@ -240,7 +244,8 @@ impl Search<'_> {
             biased;
             tried = &mut request => tried,
             () = context.clock.sleep_until(context.clock.now() + context.service.overdue()) => {
-                self.set_error(Some(self.error.clone().unwrap_or_else(|| context.no_response())));
+                let error = self.error.clone().unwrap_or_else(|| context.no_response());
+                self.set_error(Some(error));
                 request.await
             }
         };
@@ -261,6 +266,8 @@ impl Search<'_> {
     }
 
     fn next_backoff(&mut self) -> Duration {
-        jitter(self.backoff.advance().min(self.slots.template.options.ttl() / 3).max(MIN_BACKOFF), fastrand::f32())
+        let limit = self.slots.template.options.ttl() / 3;
+        let backoff = self.backoff.advance().min(limit).max(MIN_BACKOFF);
+        jitter(backoff, fastrand::f32())
     }
 }

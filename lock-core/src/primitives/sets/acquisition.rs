@@ -12,22 +12,29 @@ use crate::{Error, ErrorKind, Lock, LockGuard, Result};
 /// The backoff after a loss, so that a lease that ends too soon for the other locks does not cause a busy loop.
 const RESTART_BACKOFF: Duration = Duration::from_millis(100);
 
-/// The lock at which an acquisition without a wait has stopped.
-pub(super) struct Refused(pub(super) Lock);
+/// How the acquisition of a set ends, unless it fails.
+pub(super) enum Outcome<T> {
+    Acquired(T),
+    /// An acquisition without a wait has found this lock held.
+    Refused(Box<Lock>),
+}
 
 /// Reserves all `locks`, which are sorted by name, or none of them.
-pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<Result<Vec<LockGuard>, Refused>> {
+pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<Outcome<Vec<LockGuard>>> {
     let context = Arc::clone(locks[0].client.context());
     let clock = &context.clock;
-    locks[1..].iter_mut().for_each(|lock| lock.options.follows_response = true);
+    // Each lock but the first is requested just after the grant of the previous one.
+    for lock in &mut locks[1..] {
+        lock.options.follows_response = true;
+    }
     loop {
         let mut guards = Vec::new();
         let failure = match collect(&locks, attempts, &mut guards).await {
-            Ok(None) => match take_over(&locks, std::mem::take(&mut guards), attempts).await {
-                Ok(guards) => return Ok(Ok(guards)),
+            Ok(Outcome::Acquired(())) => match take_over(&locks, std::mem::take(&mut guards), attempts).await {
+                Ok(guards) => return Ok(Outcome::Acquired(guards)),
                 Err(error) => Err(error),
             },
-            Ok(Some(refused)) => Ok(refused),
+            Ok(Outcome::Refused(lock)) => Ok(Outcome::Refused(lock)),
             Err(error) => Err(error),
         };
         // Waits briefly for the releases, so that a retry does not find its own locks still held.
@@ -45,13 +52,13 @@ pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<
                 }
                 locks[0].options.follows_response = true;
             }
-            (failure, _) => return failure.map(Err),
+            (failure, _) => return failure,
         }
     }
 }
 
 /// Adds a guard for each lock, until one is refused or an earlier one is lost.
-async fn collect(locks: &[Lock], attempts: Attempts, guards: &mut Vec<LockGuard>) -> Result<Option<Refused>> {
+async fn collect(locks: &[Lock], attempts: Attempts, guards: &mut Vec<LockGuard>) -> Result<Outcome<()>> {
     let mut losses = FuturesUnordered::new();
     for lock in locks {
         let guard = tokio::select! {
@@ -59,9 +66,10 @@ async fn collect(locks: &[Lock], attempts: Attempts, guards: &mut Vec<LockGuard>
             Some(_) = losses.next() => break,
             guard = lock.reserve(attempts) => guard?,
         };
-        let Some(guard) = guard else { return Ok(Some(Refused(lock.clone()))) };
+        let Some(guard) = guard else { return Ok(Outcome::Refused(Box::new(lock.clone()))) };
         losses.push(guard.lost());
         guards.push(guard);
     }
-    guards.iter().try_for_each(LockGuard::check_not_lost).map(|()| None)
+    guards.iter().try_for_each(LockGuard::check_not_lost)?;
+    Ok(Outcome::Acquired(()))
 }

@@ -1,9 +1,8 @@
 use std::time::Duration;
 
-use super::acquisition::{self, Refused};
+use super::acquisition::{self, Outcome};
 use super::{LeaseSet, LockSet};
-use crate::client::block_on;
-use crate::client::{Attempts, run_under};
+use crate::client::{Attempts, block_on, run_under};
 use crate::primitives::macros::{acquire_forms, lock_options};
 use crate::telemetry::SetMetrics;
 use crate::{Error, ErrorKind, Lock, LockClient, LockGuard, Mode, Result};
@@ -81,9 +80,14 @@ impl MultiLock {
         let multi = self.clone();
         async move {
             let may_wait = multi.locks.iter().all(|lock| lock.options.wait != Some(Duration::ZERO));
-            let deadline = multi.locks.iter().map(Lock::deadline).min().filter(|_| may_wait);
-            let attempts = deadline.map_or(Attempts::One, Attempts::Until);
-            multi.request(attempts).await?.map_err(|Refused(lock)| lock.refusal())
+            let attempts = match multi.locks.iter().map(Lock::deadline).min() {
+                Some(deadline) if may_wait => Attempts::Until(deadline),
+                _ => Attempts::One,
+            };
+            match multi.request(attempts).await? {
+                Outcome::Acquired(set) => Ok(set),
+                Outcome::Refused(lock) => Err(lock.refusal()),
+            }
         }
     }
 
@@ -98,7 +102,12 @@ impl MultiLock {
     /// As for [`acquire`](Self::acquire).
     pub fn try_acquire(&self) -> impl Future<Output = Result<Option<LockSet>>> + Send + use<> {
         let multi = self.clone();
-        async move { Ok(multi.request(Attempts::UnlessHeldLocally).await?.ok()) }
+        async move {
+            match multi.request(Attempts::UnlessHeldLocally).await? {
+                Outcome::Acquired(set) => Ok(Some(set)),
+                Outcome::Refused(_) => Ok(None),
+            }
+        }
     }
 
     /// Acquires all locks, runs `body`, and releases them, as [`Lock::run`] does. If any lock is lost, the body's
@@ -137,24 +146,33 @@ impl MultiLock {
         Self { locks: self.locks.into_iter().map(change).collect(), ..self }
     }
 
-    async fn request(&self, attempts: Attempts) -> Result<Result<LockSet, Refused>> {
+    /// Acquires the set, and records the outcome in the metrics.
+    async fn request(&self, attempts: Attempts) -> Result<Outcome<LockSet>> {
         let call = self.metrics.begin_call();
         let waits = Vec::from_iter(self.locks.iter().map(|lock| lock.metrics.begin_wait()));
-        let outcome = async {
-            self.check()?;
-            let guards = self.client.in_background(acquisition::acquire(self.locks.clone(), attempts)).await?;
-            if let Ok(guards) = &guards {
-                // All are checked first, since `min_hold` applies to a guard once it is received.
-                guards.iter().try_for_each(LockGuard::check_not_lost)?;
-                guards.iter().try_for_each(LockGuard::receive)?;
-            }
-            Ok(guards.map(LockSet::new))
+        let outcome = self.reserve_and_receive(attempts).await;
+        let summary = match &outcome {
+            Ok(Outcome::Acquired(set)) => Ok(Some(set)),
+            Ok(Outcome::Refused(_)) => Ok(None),
+            Err(error) => Err(error.clone()),
         };
-        let outcome: Result<_> = outcome.await;
-        let summary = outcome.as_ref().map(|set| set.as_ref().ok()).map_err(Error::clone);
         call.finish(&summary);
-        waits.into_iter().for_each(|wait| wait.finish(&summary));
+        for wait in waits {
+            wait.finish(&summary);
+        }
         outcome
+    }
+
+    async fn reserve_and_receive(&self, attempts: Attempts) -> Result<Outcome<LockSet>> {
+        self.check()?;
+        let guards = match self.client.in_background(acquisition::acquire(self.locks.clone(), attempts)).await? {
+            Outcome::Acquired(guards) => guards,
+            Outcome::Refused(lock) => return Ok(Outcome::Refused(lock)),
+        };
+        // All are checked first, since `min_hold` applies to a guard once it is received.
+        guards.iter().try_for_each(LockGuard::check_not_lost)?;
+        guards.iter().try_for_each(LockGuard::receive)?;
+        Ok(Outcome::Acquired(LockSet::new(guards)))
     }
 
     fn check(&self) -> Result<()> {
