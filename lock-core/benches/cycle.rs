@@ -1,7 +1,7 @@
-//! What a lock costs the client, in numbers that nothing else on the machine can raise: `cargo bench -p lock-core --bench cycle`. It needs
-//! valgrind, which counts.
+//! Measures what a lock costs the client, in counts that do not depend on the machine's load. It needs valgrind:
+//! `cargo bench -p lock-core --bench cycle`.
 //!
-//! It fails if a number has grown by more than a tenth over what `docs/performance.md` says.
+//! It fails if a count is more than 10 % above the one in `docs/performance.md`.
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 use std::process::{Command, exit};
@@ -13,22 +13,25 @@ use tokio::time::sleep;
 
 const PAGE: &str = include_str!("../../docs/performance.md");
 
-/// Where the client runs.
-#[cfg(not(feature = "metrics"))]
-const PLACES: [&str; 2] = ["on the caller's runtime", "on a dedicated thread"];
-#[cfg(feature = "metrics")]
-const PLACES: [&str; 2] = ["with metrics, on the caller's runtime", "with metrics, on a dedicated thread"];
+/// The labels of the rows in `PAGE`, which say where the client runs.
+const PLACES: [&str; 2] = [CALLERS_RUNTIME, DEDICATED_THREAD];
+const CALLERS_RUNTIME: &str =
+    if cfg!(feature = "metrics") { "with metrics, on the caller's runtime" } else { "on the caller's runtime" };
+const DEDICATED_THREAD: &str =
+    if cfg!(feature = "metrics") { "with metrics, on a dedicated thread" } else { "on a dedicated thread" };
 
-/// The numbers of locks in two runs. Everything else costs the same in both.
-const LOCKS: [usize; 2] = [1000, 3000];
+// The numbers of locks in two runs. Everything else costs the same in both, so their difference is the locks' cost.
+const FEW_LOCKS: usize = 1000;
+const MANY_LOCKS: usize = 3000;
 
 fn main() {
     let arguments = std::env::args().skip(1).collect::<Vec<_>>();
-    match &arguments[..] {
-        [what, place, locks] => run(what == "cycles", place == PLACES[0], locks.parse().unwrap()),
-        // Without arguments of cargo's it would run in `cargo test` too.
-        _ if arguments.iter().any(|argument| argument == "--bench") => compare(),
-        _ => {}
+    if let [workload, place, locks] = &arguments[..] {
+        // This is a child process under valgrind.
+        run(workload == "cycles", place == CALLERS_RUNTIME, locks.parse().unwrap());
+    } else if arguments.iter().any(|argument| argument == "--bench") {
+        // `cargo test` also runs this program, but without `--bench`.
+        compare();
     }
 }
 
@@ -38,20 +41,26 @@ fn compare() {
     let mut has_grown = false;
     for place in PLACES {
         let row = format!("| {place} |");
-        let known = PAGE.lines().find_map(|line| line.strip_prefix(&row)).expect("the page has this row");
-        let known = known.split('|').map_while(|cell| cell.trim().parse::<f64>().ok());
-        let [few, many] = LOCKS.map(|locks| count(place, locks));
-        let cost = few.iter().zip(&many).map(|(few, many)| (many - few) / (LOCKS[1] - LOCKS[0]) as f64);
-        let cost = cost.collect::<Vec<_>>();
-        println!("{row} {:.0} | {:.0} | {:.0} | {:.0} |", cost[0], cost[1], cost[2], cost[3]);
-        assert_eq!(known.clone().count(), cost.len(), "the page has a number for each");
-        // Where there are few of something, one more or less by chance is no news.
-        has_grown |= cost.iter().zip(known).any(|(cost, known)| *cost > known * 1.1 + 0.5);
+        let cells = PAGE.lines().find_map(|line| line.strip_prefix(&row)).expect("the page has this row");
+        let documented = Vec::from_iter(cells.split('|').map_while(|cell| cell.trim().parse::<f64>().ok()));
+        let costs = costs_per_lock(place);
+        let [instructions, allocations, system_calls, bytes] = costs;
+        println!("{row} {instructions:.0} | {allocations:.0} | {system_calls:.0} | {bytes:.0} |");
+        assert_eq!(documented.len(), costs.len(), "the page has a number for each");
+        // The 0.5 allows for rounding and noise in small counts.
+        has_grown |= costs.iter().zip(documented).any(|(cost, documented)| *cost > documented * 1.1 + 0.5);
     }
     if has_grown {
         eprintln!("a count is over 10 % above docs/performance.md: fix the regression, or justify it there");
         exit(1);
     }
+}
+
+/// Returns the results of [`count`] for a single lock.
+fn costs_per_lock(place: &str) -> [f64; 4] {
+    let few = count(place, FEW_LOCKS);
+    let many = count(place, MANY_LOCKS);
+    std::array::from_fn(|column| (many[column] - few[column]) / (MANY_LOCKS - FEW_LOCKS) as f64)
 }
 
 /// Returns valgrind on one CPU. There the client's thread does not poll, which would count as work.
@@ -63,7 +72,7 @@ fn pinned_valgrind() -> Command {
     command
 }
 
-/// Instructions, allocations and system calls for this many cycles, and the memory for this many held locks.
+/// Returns the instructions, allocations and system calls for this many cycles, and the bytes for this many held locks.
 fn count(place: &str, locks: usize) -> [f64; 4] {
     let callgrind = [
         "--tool=callgrind",
@@ -73,8 +82,8 @@ fn count(place: &str, locks: usize) -> [f64; 4] {
     ];
     let instructions = valgrind("cycles", place, locks, &callgrind);
     let cycles = valgrind("cycles", place, locks, &["--trace-syscalls=yes"]);
-    // Each call is in a line of its own, and one that waits in a second one when it is over. Outside of valgrind the kernel is not asked for
-    // the time.
+    // Each system call has one line, and a blocking one a second line when it returns. Reading the clock is a system
+    // call only under valgrind.
     let calls = cycles.lines().filter(|line| line.starts_with("SYSCALL[") && !line.contains("... [async] -->"));
     let calls = calls.filter(|line| !line.contains("sys_clock_gettime")).count();
     let holds = valgrind("holds", place, locks, &[]);
@@ -86,14 +95,14 @@ fn count(place: &str, locks: usize) -> [f64; 4] {
     ]
 }
 
-/// What valgrind says about a run of this program.
-fn valgrind(what: &str, place: &str, locks: usize, options: &[&str]) -> String {
+/// Runs this program under valgrind, and returns the report.
+fn valgrind(workload: &str, place: &str, locks: usize, options: &[&str]) -> String {
     let this = std::env::current_exe().unwrap();
-    let ran = pinned_valgrind().args(options).arg(this).args([what, place, &locks.to_string()]).output();
-    let ran = ran.expect("valgrind is installed");
-    let said = String::from_utf8_lossy(&ran.stderr).into_owned();
-    assert!(ran.status.success(), "{said}");
-    said
+    let output = pinned_valgrind().args(options).arg(this).args([workload, place, &locks.to_string()]).output();
+    let output = output.expect("valgrind is installed");
+    let report = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{report}");
+    report
 }
 
 fn number_after(text: &str, words: &str) -> f64 {
@@ -109,30 +118,30 @@ fn install_recorder() {
     metrics::set_global_recorder(metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder()).unwrap();
 }
 
-/// This many cycles, or this many locks that are held at the end.
+/// Runs this many acquire-release cycles if `in_cycles`. Otherwise, exits while holding this many locks.
 fn run(in_cycles: bool, on_callers_runtime: bool, locks: usize) {
     #[cfg(feature = "metrics")]
     install_recorder();
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
     // In a task, as in most programs.
-    runtime
-        .block_on(runtime.spawn(async move {
-            let client = LockClient::builder(MemoryBackend::new());
-            let client = if on_callers_runtime { client.on_runtime(Handle::current()) } else { client }.build();
-            if in_cycles {
-                let lock = client.lock("orders/4711");
-                for _ in 0..locks {
-                    lock.acquire().await.unwrap().release().await.unwrap();
-                }
-            } else {
-                let mut held = Vec::with_capacity(LOCKS[1]);
-                for number in 0..locks {
-                    held.push(client.lock(format!("orders/{number:04}")).acquire().await.unwrap());
-                }
-                // Until all of them are watched too.
-                sleep(Duration::from_secs(1)).await;
-                exit(0);
+    let task = runtime.spawn(async move {
+        let builder = LockClient::builder(MemoryBackend::new());
+        let builder = if on_callers_runtime { builder.on_runtime(Handle::current()) } else { builder };
+        let client = builder.build();
+        if in_cycles {
+            let lock = client.lock("orders/4711");
+            for _ in 0..locks {
+                lock.acquire().await.unwrap().release().await.unwrap();
             }
-        }))
-        .unwrap();
+        } else {
+            let mut held = Vec::with_capacity(MANY_LOCKS);
+            for number in 0..locks {
+                held.push(client.lock(format!("orders/{number:04}")).acquire().await.unwrap());
+            }
+            // Wait until all of them are watched, too.
+            sleep(Duration::from_secs(1)).await;
+            exit(0);
+        }
+    });
+    runtime.block_on(task).unwrap();
 }

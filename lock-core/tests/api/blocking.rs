@@ -8,9 +8,16 @@ use tokio::task::{LocalSet, block_in_place, coop, spawn_blocking};
 
 const WAIT: Duration = Duration::from_secs(30);
 
+fn current_thread_runtime() -> Runtime {
+    Builder::new_current_thread().enable_time().build().expect("a runtime")
+}
+
+fn multi_thread_runtime() -> Runtime {
+    Builder::new_multi_thread().worker_threads(1).enable_time().build().expect("a runtime")
+}
+
 fn runtimes() -> [Runtime; 2] {
-    [Builder::new_current_thread(), Builder::new_multi_thread()]
-        .map(|mut builder| builder.worker_threads(1).enable_time().build().expect("a runtime"))
+    [current_thread_runtime(), multi_thread_runtime()]
 }
 
 fn client() -> LockClient {
@@ -49,8 +56,8 @@ async fn assert_refused() {
 #[test]
 fn blocking_works_in_spawn_blocking() {
     for runtime in runtimes() {
-        for locks in [client(), LockClient::builder(MemoryBackend::new()).on_runtime(runtime.handle().clone()).build()]
-        {
+        let on_runtime = LockClient::builder(MemoryBackend::new()).on_runtime(runtime.handle().clone()).build();
+        for locks in [client(), on_runtime] {
             let job = runtime.spawn_blocking(move || use_every_blocking_method(&locks));
             runtime.block_on(job).unwrap().unwrap();
         }
@@ -84,7 +91,7 @@ fn blocking_is_refused_in_async_code() {
 
 #[test]
 fn blocking_is_refused_on_a_thread_that_has_entered_the_runtime_it_must_drive() {
-    let [runtime, _] = runtimes();
+    let runtime = current_thread_runtime();
     let _entered = runtime.enter();
     let lock = LockClient::builder(MemoryBackend::new()).on_runtime(Handle::current()).build().lock("a");
     assert_eq!(lock.try_acquire_blocking().unwrap_err().kind(), ErrorKind::Unsupported);
@@ -101,28 +108,34 @@ async fn a_refused_call_leaves_the_task_its_budget() {
 
 #[test]
 fn a_destructor_that_releases_does_not_hang_the_shutdown_of_the_clients_runtime() {
-    struct Job(LockGuard, mpsc::Sender<()>);
+    struct Job {
+        guard: LockGuard,
+        dropped: mpsc::Sender<()>,
+    }
 
     impl Drop for Job {
         fn drop(&mut self) {
-            let _ = self.0.release_blocking();
-            self.1.send(()).expect("the test is waiting");
+            let _ = self.guard.release_blocking();
+            self.dropped.send(()).expect("the test is waiting");
         }
     }
 
     // With many tasks, some are dropped before their keepers.
-    let [_, runtime] = runtimes();
+    let runtime = multi_thread_runtime();
     let locks = LockClient::builder(MemoryBackend::new()).on_runtime(runtime.handle().clone()).build();
     let (sender, dropped) = mpsc::channel();
     for number in 0..20 {
-        let job = Job(runtime.block_on(locks.lock(number.to_string()).acquire()).unwrap(), sender.clone());
+        let guard = runtime.block_on(locks.lock(number.to_string()).acquire()).unwrap();
+        let job = Job { guard, dropped: sender.clone() };
         runtime.spawn(async move {
             let _job = job;
             std::future::pending::<()>().await;
         });
     }
     runtime.shutdown_background();
-    (0..20).for_each(|_| dropped.recv_timeout(WAIT).unwrap());
+    for _ in 0..20 {
+        dropped.recv_timeout(WAIT).unwrap();
+    }
 }
 
 #[test]

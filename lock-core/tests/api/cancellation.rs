@@ -1,4 +1,4 @@
-//! A caller that goes away leaves nothing behind, wherever it was. Exhaustive by poll count, under a paused clock.
+//! A cancelled call leaves nothing behind, at any await point. Exhaustive by poll count, under a paused clock.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -10,17 +10,19 @@ use tokio::time::sleep;
 
 const TTL: Duration = Duration::from_secs(30);
 
-/// Polls `future` `polls` times, letting the other tasks run once in between, then drops it. Its value if it was ready before.
+/// Polls `future` up to `polls` times, letting the other tasks run in between, and then drops it. Returns its output
+/// if it completed.
 async fn poll_and_drop<F: Future>(future: F, polls: usize) -> Option<F::Output> {
     let mut future = pin!(future);
     for poll in 0..polls {
         if let Poll::Ready(value) = poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx))).await {
             return Some(value);
         }
-        match poll % 4 {
-            // Time passes too.
-            3 => sleep(Duration::from_millis(1)).await,
-            _ => tokio::task::yield_now().await,
+        // After every fourth poll, time passes too.
+        if poll % 4 == 3 {
+            sleep(Duration::from_millis(1)).await;
+        } else {
+            tokio::task::yield_now().await;
         }
     }
     None
@@ -32,7 +34,7 @@ where
     F: Future<Output = Result<Option<LockGuard>, Error>>,
 {
     for polls in 0.. {
-        assert!(polls < 1000, "it does not come to an end");
+        assert!(polls < 1000, "the acquire never completes");
         let client = locks.client();
         prepare();
         let outcome = poll_and_drop(acquire(client.lock("a").ttl(TTL)), polls).await;

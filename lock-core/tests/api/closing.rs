@@ -10,7 +10,8 @@ const TTL: Duration = Duration::from_secs(30);
 #[tokio::test(start_paused = true)]
 async fn closing_gives_back_what_is_held_and_ends_what_waits() {
     let locks = TestLocks::new();
-    let (client, elsewhere) = (locks.client(), locks.hold_elsewhere("busy").await);
+    let client = locks.client();
+    let elsewhere = locks.hold_elsewhere("busy").await;
     let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
     let waiting = ["busy", "busy", "a"].map(|name| {
         let lock = client.lock(name);
@@ -37,11 +38,11 @@ async fn closing_tells_what_could_not_be_given_back_in_time() {
     let guards = [client.lock("b").acquire().await.unwrap(), client.lock("a").acquire().await.unwrap()];
     locks.hang(Op::Release);
     let start = Instant::now();
-    let left = client.close(Duration::from_secs(2)).await;
-    assert_eq!(left.iter().map(lock_core::LockName::as_str).collect::<Vec<_>>(), ["a", "b"]);
+    let unreleased = client.close(Duration::from_secs(2)).await;
+    assert_eq!(unreleased.iter().map(lock_core::LockName::as_str).collect::<Vec<_>>(), ["a", "b"]);
     assert_eq!(start.elapsed().as_secs(), 2);
     locks.heal();
-    assert!(client.close(TTL).await.is_empty(), "closing again waits on");
+    assert!(client.close(TTL).await.is_empty(), "a second close continues to wait");
     drop(guards);
 }
 
@@ -100,7 +101,8 @@ fn a_runtime_that_is_shut_down_takes_its_locks_with_it() {
 #[test]
 fn a_guard_may_be_dropped_where_there_is_no_runtime() {
     let memory = MemoryBackend::with_clock(Clock::system());
-    let (client, other) = (LockClient::new(memory.clone()), LockClient::new(memory));
+    let client = LockClient::new(memory.clone());
+    let other = LockClient::new(memory);
     for _ in 0..100 {
         let guard = client.lock("a").try_acquire_blocking().unwrap();
         drop(guard);

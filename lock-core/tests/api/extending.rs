@@ -1,4 +1,4 @@
-//! Extensions that are slow, given up or many. Under a paused clock.
+//! Extensions that are slow, cancelled or numerous. Under a paused clock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 const TTL: Duration = Duration::from_secs(30);
 
-/// From now on the service extends at once, but its answer takes this long.
-fn extensions_take(locks: &TestLocks, answer: Duration) {
+/// Makes the service apply each extension immediately, but delay its response by `latency`.
+fn delay_extensions(locks: &TestLocks, latency: Duration) {
     for _ in 0..10_000 {
-        locks.delay_next(Op::Extend, answer);
+        locks.delay_next(Op::Extend, latency);
     }
 }
 
-async fn give_up_extensions(guard: &LockGuard, number: usize) {
+async fn cancel_extensions(guard: &LockGuard, number: usize) {
     for _ in 0..number {
         assert!(timeout(Duration::from_millis(1), guard.extend(TTL)).await.is_err());
     }
@@ -26,14 +26,14 @@ async fn give_up_extensions(guard: &LockGuard, number: usize) {
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_is_slow_and_still_counts_is_waited_for() {
-    for (ttl, answer) in [(1000, 260), (1000, 400), (1000, 490), (400, 110), (30_000, 5_100), (30_000, 14_900)] {
+    for (ttl, latency) in [(1000, 260), (1000, 400), (1000, 490), (400, 110), (30_000, 5_100), (30_000, 14_900)] {
         let locks = TestLocks::new();
-        extensions_take(&locks, Duration::from_millis(answer));
+        delay_extensions(&locks, Duration::from_millis(latency));
         let guard = locks.client().lock("a").ttl(Duration::from_millis(ttl)).acquire().await.unwrap();
         sleep(TTL * 10).await;
-        assert!(guard.is_held(), "a ttl of {ttl} ms, extensions that take {answer} ms: {guard:?}");
+        assert!(guard.is_held(), "a TTL of {ttl} ms, extensions that take {latency} ms: {guard:?}");
         let most = TTL.as_millis() as u64 * 10 / (ttl / 5);
-        assert!(locks.calls(Op::Extend) <= most, "{} extensions, {answer} ms each", locks.calls(Op::Extend));
+        assert!(locks.calls(Op::Extend) <= most, "{} extensions, {latency} ms each", locks.calls(Op::Extend));
     }
 }
 
@@ -41,10 +41,10 @@ async fn an_answer_that_is_slow_and_still_counts_is_waited_for() {
 async fn extensions_that_nobody_waits_for_any_more_are_not_sent() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(TTL).acquire().await.unwrap();
-    extensions_take(&locks, Duration::from_millis(400));
-    give_up_extensions(&guard, 100).await;
+    delay_extensions(&locks, Duration::from_millis(400));
+    cancel_extensions(&guard, 100).await;
     sleep(Duration::from_secs(5)).await;
-    assert_eq!(locks.calls(Op::Extend), 1, "the one that was sent at once");
+    assert_eq!(locks.calls(Op::Extend), 1, "the one that was sent immediately");
     assert!(guard.is_held());
 }
 
@@ -54,10 +54,10 @@ async fn release_and_drop_overtake_extensions() {
         let locks = TestLocks::new();
         let guard = Arc::new(locks.client().lock("a").ttl(TTL).acquire().await.unwrap());
         locks.hang(Op::Extend);
-        give_up_extensions(&guard, 10).await;
+        cancel_extensions(&guard, 10).await;
         let start = Instant::now();
         if by_release {
-            // Whoever waits for the extension gets an answer, and does not hold up the release.
+            // Callers that wait for an extension get an error, and do not delay the release.
             let waiting = [(); 10].map(|()| {
                 let guard = Arc::clone(&guard);
                 tokio::spawn(async move { guard.extend(TTL).await })
@@ -78,13 +78,13 @@ async fn release_and_drop_overtake_extensions() {
 #[tokio::test(start_paused = true)]
 async fn min_hold_lasts_however_long_extensions_take() {
     let min_hold = TTL * 10;
-    for answer in [490, 510, 5_100, 14_900] {
+    for latency in [490, 510, 5_100, 14_900] {
         let locks = TestLocks::new();
-        extensions_take(&locks, Duration::from_millis(answer));
+        delay_extensions(&locks, Duration::from_millis(latency));
         let start = Instant::now();
         drop(locks.client().lock("tick").ttl(TTL).min_hold(min_hold).acquire().await.unwrap());
         drop(locks.client().lock("tick").acquire().await.unwrap());
-        assert!(start.elapsed() >= min_hold, "extensions take {answer} ms: {:?}", start.elapsed());
+        assert!(start.elapsed() >= min_hold, "extensions take {latency} ms: {:?}", start.elapsed());
     }
 }
 
@@ -100,7 +100,7 @@ async fn a_release_is_answered_even_if_an_extension_follows_during_min_hold() {
     let (released, again) = tokio::join!(guard.release(), guard.release());
     assert_eq!((released.unwrap(), again.unwrap()), (Release::Released, Release::Released));
     assert!(start.elapsed() >= TTL * 2);
-    // It came first or second.
+    // The extension has completed, whether it came before or after the release.
     assert!(extending.is_finished());
 }
 
@@ -113,14 +113,16 @@ async fn every_holder_survives_a_tolerated_outage() {
         assert!(outage > ttl / 2 && ttl_for_outage(outage) == ttl, "{outage:?} of {ttl:?}");
         let locks = TestLocks::new();
         let builder = LockClient::builder(locks.clone()).clock(locks.clock().clone()).on_runtime(Handle::current());
-        let (builder, margin) =
-            if stops_early { (with_stop_margin(builder), stop_margin(ttl)) } else { (builder, Duration::ZERO) };
+        let builder = if stops_early { with_stop_margin(builder) } else { builder };
+        let margin = if stops_early { stop_margin(ttl) } else { Duration::ZERO };
         let guard = builder.build().lock("a").ttl(ttl).acquire().await.unwrap();
         let step = ttl / 1000;
         let mut least = ttl;
         for _ in 0..30 {
             let before = locks.calls(Op::Extend);
-            (0..1000).for_each(|_| locks.fail_next(Op::Extend, ErrorKind::Unavailable));
+            for _ in 0..1000 {
+                locks.fail_next(Op::Extend, ErrorKind::Unavailable);
+            }
             while locks.calls(Op::Extend) == before {
                 sleep(step).await;
             }
@@ -132,7 +134,7 @@ async fn every_holder_survives_a_tolerated_outage() {
                 sleep(step).await;
             }
         }
-        // The advice is not needlessly cautious.
+        // `tolerated_outage` is not needlessly cautious.
         assert!(least < margin + ttl / 10, "{least:?} of {ttl:?}");
     }
 }

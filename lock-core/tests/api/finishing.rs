@@ -68,7 +68,8 @@ async fn run_reports_a_loss_that_the_client_notices_just_before_the_release() {
     for min_hold in [Duration::ZERO, TTL] {
         let lock = LockClient::new(MemoryBackend::new()).lock("a").min_hold(min_hold);
         let result = lock.run(|lease| {
-            let (lock, runtime) = (&lock, &runtime);
+            let lock = &lock;
+            let runtime = &runtime;
             BeforeRelease(move || {
                 let lose = async {
                     lock.force_release(None).await.unwrap();
@@ -123,5 +124,6 @@ async fn a_release_that_arrives_after_the_deadline_is_not_a_loss() {
         sleep(Duration::from_secs(2)).await;
         service.heal();
     };
-    tokio::join!(guard.finish(), heal).0.unwrap();
+    let (finished, ()) = tokio::join!(guard.finish(), heal);
+    finished.unwrap();
 }

@@ -17,7 +17,7 @@ async fn a_lock_outlives_many_ttls_while_its_guard_lives() {
     assert_eq!(guard.state(), LeaseState::Held);
     assert_eq!(guard.token(), token);
     let extensions = locks.calls(Op::Extend);
-    assert!((50..=70).contains(&extensions), "{extensions} extensions in 20 ttls");
+    assert!((50..=70).contains(&extensions), "{extensions} extensions in 20 TTLs");
     assert_eq!(locks.calls(Op::TryAcquire), 1);
 }
 
@@ -30,10 +30,12 @@ async fn ten_thousand_locks_that_are_taken_together_are_not_extended_together() 
     for number in 0..LOCKS {
         guards.push(client.lock(number.to_string()).ttl(TTL).acquire().await.unwrap());
     }
-    let (mut extensions, mut most) = (0, 0);
+    let mut extensions = 0;
+    let mut most = 0;
     for _ in 0..60 {
         sleep(Duration::from_secs(1)).await;
-        let before = std::mem::replace(&mut extensions, locks.calls(Op::Extend));
+        let before = extensions;
+        extensions = locks.calls(Op::Extend);
         most = most.max(extensions - before);
     }
     assert!(extensions >= 4 * LOCKS, "{extensions}");
@@ -55,10 +57,7 @@ async fn without_extension_a_lock_is_lost_before_its_grant_ends() {
     assert_eq!(guard.remaining(), Duration::ZERO);
     assert_eq!(locks.calls(Op::Extend), 0);
     sleep(Duration::from_millis(1)).await;
-    assert!(
-        locks.client().lock("a").try_acquire().await.unwrap().is_some(),
-        "the rest of the grant was not given back"
-    );
+    assert!(locks.client().lock("a").try_acquire().await.unwrap().is_some(), "the rest of the grant was not released");
 }
 
 #[tokio::test(start_paused = true)]
@@ -113,20 +112,21 @@ async fn a_yes_after_the_deadline_revives_nothing() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(Duration::from_millis(400)).auto_extend(false).acquire().await.unwrap();
     sleep(Duration::from_millis(380)).await;
-    // The grant is extended in time at the service, but the answer comes after the old deadline.
+    // The service extends the grant in time, but the response arrives after the old deadline.
     locks.delay_next(Op::Extend, Duration::from_millis(50));
     let error = guard.extend(Duration::from_millis(400)).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Lost);
     assert!(!guard.is_held());
     sleep(Duration::from_millis(50)).await;
-    assert!(locks.client().lock("a").inspect().await.unwrap().is_none(), "what came too late was not given back");
+    assert!(locks.client().lock("a").inspect().await.unwrap().is_none(), "the late extension was not released");
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_evicted_holder_learns_of_it_at_once() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(TTL).acquire().await.unwrap();
-    let (first, second) = (guard.lost(), guard.lost().clone());
+    let first = guard.lost();
+    let second = guard.lost().clone();
     locks.evict("a").await;
     let start = Instant::now();
     assert_eq!(first.await, LossReason::Gone);
@@ -237,7 +237,7 @@ async fn a_suspended_machine_finds_its_lock_lost() {
     let lost = guard.lost();
     sleep(Duration::from_secs(1)).await;
     locks.clock().jump(TTL * 2);
-    assert!(!guard.is_held(), "before anybody has run");
+    assert!(!guard.is_held(), "before any task has run");
     let woken = Instant::now();
     assert_eq!(lost.await, LossReason::Expired);
     assert!(woken.elapsed() <= Duration::from_millis(200), "{:?}", woken.elapsed());
@@ -313,7 +313,7 @@ async fn a_late_yes_revives_nothing_after_a_suspend() {
     while locks.calls(Op::Extend) == 0 {
         sleep(Duration::from_millis(1)).await;
     }
-    // Nobody notices the jump before the yes comes.
+    // No task notices the jump before the extension succeeds.
     locks.clock().jump(guard.remaining());
     for _ in 0..300 {
         assert!(!guard.is_held(), "{guard:?}");
@@ -339,5 +339,6 @@ async fn extensions_that_a_release_overtakes_fail_without_waiting_for_min_hold()
     let extend = async || (guard.extend(Duration::from_secs(60)).await.unwrap_err().kind(), started.elapsed());
     let (first, second, released) = tokio::join!(extend(), extend(), guard.release());
     assert_eq!([first, second], [(ErrorKind::Lost, Duration::ZERO); 2]);
-    assert_eq!((released.unwrap(), started.elapsed()), (Release::Released, Duration::from_secs(5)));
+    assert_eq!(released.unwrap(), Release::Released);
+    assert_eq!(started.elapsed(), Duration::from_secs(5));
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Clock, Extension, Holder, LockClient, LockGuard, LockName, MemoryBackend,
-    Release, Result, Watching, async_trait,
+    Op, Release, Result, Watching, async_trait,
 };
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, RwLock};
@@ -23,12 +23,14 @@ const LONG_TTL: Duration = Duration::from_secs(3600);
 /// A service that takes 1 ms for each extension and release, one at a time. It never responds to those for names that
 /// start with `frozen`.
 #[derive(Clone, Debug)]
-struct Service(Arc<State>);
+struct Service {
+    state: Arc<State>,
+}
 
 #[derive(Debug)]
 struct State {
     memory: MemoryBackend,
-    /// A request has the write lock, and a pause a read lock.
+    /// Each request holds the write lock. A test pauses the service by holding a read lock.
     worker: RwLock<()>,
     disconnected: Notify,
     has_independent_watches: AtomicBool,
@@ -37,82 +39,80 @@ struct State {
 
 #[derive(Clone, Debug)]
 struct Call {
-    kind: &'static str,
+    op: Op,
     name: LockName,
     at: Instant,
 }
 
 impl Service {
     fn start() -> (Self, LockClient) {
-        let service = Self(Arc::new(State {
+        let state = Arc::new(State {
             memory: MemoryBackend::with_clock(Clock::tokio()),
             worker: RwLock::new(()),
             disconnected: Notify::new(),
             has_independent_watches: AtomicBool::new(false),
             calls: Mutex::default(),
-        }));
+        });
+        let service = Self { state };
         (service.clone(), LockClient::builder(service).clock(Clock::tokio()).on_runtime(Handle::current()).build())
     }
 
-    fn record(&self, kind: &'static str, claim: &Claim) {
-        self.0.calls.lock().unwrap().push(Call { kind, name: claim.name.clone(), at: Instant::now() });
+    fn record(&self, op: Op, claim: &Claim) {
+        self.state.calls.lock().unwrap().push(Call { op, name: claim.name.clone(), at: Instant::now() });
     }
 
-    async fn serve(&self, kind: &'static str, claim: &Claim) {
-        self.record(kind, claim);
+    async fn serve(&self, op: Op, claim: &Claim) {
+        self.record(op, claim);
         if claim.name.as_str().starts_with("frozen") {
             return pending().await;
         }
-        let _worker = self.0.worker.write().await;
+        let _worker = self.state.worker.write().await;
         sleep(Duration::from_millis(1)).await;
     }
 
-    /// Removes and returns the calls of one kind so far.
-    fn take(&self, kind: &str) -> Vec<Call> {
-        self.0.calls.lock().unwrap().extract_if(.., |call| call.kind == kind).collect()
+    /// Removes and returns the `op` calls so far.
+    fn drain(&self, op: Op) -> Vec<Call> {
+        self.state.calls.lock().unwrap().extract_if(.., |call| call.op == op).collect()
     }
 }
 
 #[async_trait]
 impl Backend for Service {
     fn capabilities(&self) -> Capabilities {
-        self.0.memory.capabilities()
+        self.state.memory.capabilities()
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        self.0.memory.try_acquire(claim).await
+        self.state.memory.try_acquire(claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.serve("extend", claim).await;
-        self.0.memory.extend(claim).await
+        self.serve(Op::Extend, claim).await;
+        self.state.memory.extend(claim).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        self.serve("release", claim).await;
-        self.0.memory.release(claim).await
+        self.serve(Op::Release, claim).await;
+        self.state.memory.release(claim).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        self.0.memory.inspect(name).await
+        self.state.memory.inspect(name).await
     }
 
     async fn watch(&self, claim: &Claim, _: Watching) {
-        self.record("watch", claim);
-        self.0.disconnected.notified().await;
+        self.record(Op::Watch, claim);
+        self.state.disconnected.notified().await;
     }
 
     fn has_independent_watches(&self) -> bool {
-        self.0.has_independent_watches.load(Ordering::Relaxed)
+        self.state.has_independent_watches.load(Ordering::Relaxed)
     }
 }
 
 async fn hold(client: &LockClient, count: usize, ttl: Duration) -> Vec<LockGuard> {
-    join_all((0..count).map(|number| client.lock(number.to_string()).ttl(ttl).acquire()))
-        .await
-        .into_iter()
-        .map(Result::unwrap)
-        .collect()
+    let acquires = (0..count).map(|number| client.lock(number.to_string()).ttl(ttl).acquire());
+    join_all(acquires).await.into_iter().map(Result::unwrap).collect()
 }
 
 /// Returns how many calls there were at each time.
@@ -126,13 +126,15 @@ async fn extensions_share_their_times_and_none_is_late() {
     let started = Instant::now();
     let _guards = hold(&client, 500, TTL).await;
     sleep(TTL).await;
-    let extensions = service.take("extend");
-    // One in 256 ms, each of which the timer's resolution can split in two.
+    let extensions = service.drain(Op::Extend);
+    // One burst every 256 ms, each of which the timer's resolution can split in two.
     assert!(bursts(&extensions).len() <= 2 * 118, "{:?}", bursts(&extensions));
     assert!(bursts(&extensions).iter().all(|burst| *burst < 50), "{:?}", bursts(&extensions));
     let mut latest = BTreeMap::new();
     for Call { name, at, .. } in extensions {
-        let (since, limit) = latest.insert(name, at).map_or((started, TTL / 3), |last| (last, TTL / 30 * 11));
+        let previous = latest.insert(name, at);
+        let since = previous.unwrap_or(started);
+        let limit = if previous.is_some() { TTL / 30 * 11 } else { TTL / 3 };
         assert!(at - since <= limit + Duration::from_millis(1), "{:?}", at - since);
     }
     assert_eq!(latest.len(), 500);
@@ -142,20 +144,20 @@ async fn extensions_share_their_times_and_none_is_late() {
 async fn watches_start_gradually_and_do_so_again_if_a_pause_has_stopped_them() {
     for (are_independent, restarted) in [(false, &[200; 5][..]), (true, &[])] {
         let (service, client) = Service::start();
-        service.0.has_independent_watches.store(are_independent, Ordering::Relaxed);
+        service.state.has_independent_watches.store(are_independent, Ordering::Relaxed);
         let _guards = hold(&client, 1000, LONG_TTL).await;
         sleep(Duration::from_millis(600)).await;
-        assert_eq!(bursts(&service.take("watch")), [200; 5]);
+        assert_eq!(bursts(&service.drain(Op::Watch)), [200; 5]);
 
-        let pause = service.0.worker.read().await;
+        let pause = service.state.worker.read().await;
         let guard = client.lock("slow").acquire().await.unwrap();
         let release = tokio::spawn(guard.finish());
         sleep(Duration::from_millis(2500)).await;
-        assert!(service.take("watch").is_empty());
+        assert!(service.drain(Op::Watch).is_empty());
         drop(pause);
         release.await.unwrap().unwrap();
         sleep(Duration::from_millis(500)).await;
-        assert_eq!(bursts(&service.take("watch")), restarted);
+        assert_eq!(bursts(&service.drain(Op::Watch)), restarted);
     }
 }
 
@@ -166,9 +168,9 @@ async fn after_a_lost_connection_an_extension_overtakes_the_checks() {
     sleep(Duration::from_secs(2)).await;
     let survivor = client.lock("survivor").ttl(LONG_TTL).acquire().await.unwrap();
     for guard in &guards {
-        service.0.memory.force_release(guard.name(), None).await.unwrap();
+        service.state.memory.force_release(guard.name(), None).await.unwrap();
     }
-    service.0.disconnected.notify_waiters();
+    service.state.disconnected.notify_waiters();
     sleep(Duration::from_millis(10)).await;
     // It waits for 256 checks, and the releases of the ten locks that were found lost.
     timeout(Duration::from_millis(270), survivor.extend(LONG_TTL)).await.unwrap().unwrap();
@@ -184,7 +186,7 @@ async fn a_close_that_outlasts_the_timeout_sends_each_release_once() {
     sleep(Duration::from_millis(1)).await;
     assert!(!guards.iter().any(LockGuard::is_held));
     assert_eq!(closed.await.unwrap(), []);
-    assert_eq!(service.take("release").len(), 6000);
+    assert_eq!(service.drain(Op::Release).len(), 6000);
 }
 
 #[tokio::test(start_paused = true)]
@@ -207,6 +209,6 @@ async fn releases_without_a_response_delay_another_only_briefly() {
     sleep(Duration::from_millis(10)).await;
     drop(healthy);
     sleep(Duration::from_millis(310)).await;
-    assert_eq!(bursts(&service.take("release")), [1024, 1024, 2048, 905]);
+    assert_eq!(bursts(&service.drain(Op::Release)), [1024, 1024, 2048, 905]);
     assert!(client.lock("healthy").inspect().await.unwrap().is_none());
 }

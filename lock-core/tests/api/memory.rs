@@ -16,11 +16,11 @@ fn claim(name: impl Into<String>) -> Claim {
     Claim::new(LockName::new(name).unwrap(), TTL)
 }
 
-async fn acquires(memory: &MemoryBackend, claim: &Claim) {
+async fn assert_granted(memory: &MemoryBackend, claim: &Claim) {
     assert!(matches!(memory.try_acquire(claim).await.unwrap(), Attempt::Granted(_)));
 }
 
-/// The processor time that a thousand locks take: the lowest of several measurements.
+/// Returns the CPU time of 1000 acquires and releases: the lowest of several measurements.
 async fn cost(memory: &MemoryBackend) -> Duration {
     let now = || Duration::from(clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).unwrap());
     let mut least = Duration::MAX;
@@ -28,7 +28,7 @@ async fn cost(memory: &MemoryBackend) -> Duration {
         let start = now();
         for _ in 0..1000 {
             let claim = claim("measured");
-            acquires(memory, &claim).await;
+            assert_granted(memory, &claim).await;
             memory.release(&claim).await.unwrap();
         }
         least = least.min(now() - start);
@@ -36,7 +36,7 @@ async fn cost(memory: &MemoryBackend) -> Duration {
     least
 }
 
-/// Walking through all of them at each call would cost more than a hundred times as much.
+/// Scanning all tombstones and locks in each call would cost more than a hundred times as much.
 #[tokio::test]
 async fn a_lock_costs_the_same_whatever_else_is_remembered() {
     let memory = MemoryBackend::new();
@@ -47,7 +47,7 @@ async fn a_lock_costs_the_same_whatever_else_is_remembered() {
         memory.release(&unsure).await.unwrap();
     }
     for number in 0..10_000 {
-        acquires(&memory, &claim(number.to_string())).await;
+        assert_granted(&memory, &claim(number.to_string())).await;
     }
     let among_others = cost(&memory).await;
     assert!(among_others < alone * 20, "{alone:?} for 1000 locks alone, {among_others:?} among others");
@@ -70,7 +70,7 @@ async fn a_release_wakes_only_those_that_watch_its_name() {
     let waker = Waker::from(Arc::clone(&wakes));
     let mut watches: Vec<Pin<Box<dyn Future<Output = ()> + Send>>> = Vec::new();
     for claim in &claims {
-        acquires(&memory, claim).await;
+        assert_granted(&memory, claim).await;
         let mut watch = memory.watch(claim, Watching::Grant);
         assert_eq!(watch.as_mut().poll(&mut Context::from_waker(&waker)), Poll::Pending);
         watches.push(watch);

@@ -63,7 +63,9 @@ impl Backend for Pages {
     }
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        let items = Vec::from_iter(self.0.iter().copied().map(name).filter(|it| Some(it) > after).take(2));
+        let names = self.0.iter().copied().map(name);
+        let remaining = names.filter(|name| after.is_none_or(|after| name > after));
+        let items = Vec::from_iter(remaining.take(2));
         Ok(match items.get(1).cloned() {
             Some(last) => Page::and_more(items, last),
             None => Page::last(items),

@@ -1,4 +1,4 @@
-//! How the core handles odd answers of a service. Under a paused clock.
+//! How the core handles unusual responses from a service. Under a paused clock.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -43,7 +43,7 @@ async fn a_granted_ttl_above_the_asked_one_is_reported_and_used() {
 async fn an_extension_that_reports_less_does_not_take_back_what_was_promised() {
     let (service, client) = Scripted::default().client();
     let guard = client.lock("a").ttl(TTL).auto_extend(false).acquire().await.unwrap();
-    service.will_extend(Some(Ok(Extension::extended(TTL / 10))));
+    service.will_extend(Ok(Extension::extended(TTL / 10)));
     guard.extend(TTL).await.unwrap();
     assert!(guard.remaining() > TTL / 2);
     assert_eq!(guard.ttl(), TTL / 10);
@@ -56,28 +56,29 @@ async fn where_the_ttl_is_fixed_a_longer_one_is_refused() {
     let (service, client) = Scripted { ttl_is_fixed: true, ..Scripted::default() }.client();
     let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
     assert_eq!(guard.extend(TTL * 2).await.unwrap_err().kind(), ErrorKind::Unsupported);
-    assert!(service.asked(Op::Extend).is_empty());
+    assert!(service.claims(Op::Extend).is_empty());
     guard.extend(TTL).await.unwrap();
 }
 
-/// A ZooKeeper that answered late gave what was left of the session, and gives all of it the next time.
+/// After a late response ZooKeeper grants only the rest of the session, and the next time all of it.
 #[tokio::test(start_paused = true)]
 async fn where_the_ttl_is_fixed_what_was_given_once_can_be_asked_for() {
     let (service, client) = Scripted { ttl_is_fixed: true, ..Scripted::default() }.client();
-    let (all, some) = (TTL + Duration::from_millis(3), TTL - Duration::from_millis(3));
+    let whole_session = TTL + Duration::from_millis(3);
+    let rest_of_session = TTL - Duration::from_millis(3);
     let guard = client.lock("a").ttl(TTL).auto_extend(false).acquire().await.unwrap();
-    for given in [all, some] {
-        service.will_extend(Some(Ok(Extension::extended(given))));
+    for granted in [whole_session, rest_of_session] {
+        service.will_extend(Ok(Extension::extended(granted)));
         guard.extend(guard.ttl()).await.unwrap();
     }
-    assert_eq!(guard.ttl(), some);
-    guard.extend(all).await.unwrap();
+    assert_eq!(guard.ttl(), rest_of_session);
+    guard.extend(whole_session).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_backend_that_panics_costs_the_lock_and_not_the_client() {
     let (service, client) = Scripted::default().client();
-    service.will_extend(None);
+    service.will_panic_in_extend();
     let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
     let start = Instant::now();
     assert_eq!(guard.lost().await, LossReason::Abandoned);
@@ -103,8 +104,8 @@ async fn extensions_asked_for_in_vain_do_not_put_off_the_regular_ones() {
         sleep(Duration::from_secs(1)).await;
         assert!(guard.is_held());
         locked(&service.extensions).clear();
-        service.will_extend(Some(Err(Error::new(ErrorKind::Denied, "too long"))));
-        // If the lease's own extension comes first, it is refused instead, and tried again.
+        service.will_extend(Err(Error::new(ErrorKind::Denied, "too long")));
+        // If the lease's own extension comes first, it is refused instead, and retried.
         let _ = guard.extend(TTL * 2).await;
     }
 }
@@ -114,16 +115,16 @@ async fn a_service_that_grants_nothing_more_is_no_busy_loop() {
     let (service, client) = Scripted::default().client();
     let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
     for _ in 0..10_000 {
-        service.will_extend(Some(Ok(Extension::extended(Duration::ZERO))));
+        service.will_extend(Ok(Extension::extended(Duration::ZERO)));
     }
     guard.lost().await;
-    assert!(service.asked(Op::Extend).len() <= 3000, "{}", service.asked(Op::Extend).len());
+    assert!(service.claims(Op::Extend).len() <= 3000, "{}", service.claims(Op::Extend).len());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_release_that_panicked_is_not_taken_for_one_that_succeeded() {
     let (service, client) = Scripted::default().client();
-    locked(&service.releases).push_back(None);
+    service.will_panic_in_release();
     let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
     assert_eq!(guard.release().await.unwrap_err().kind(), ErrorKind::Closed);
 }
@@ -134,32 +135,32 @@ async fn clean_up_goes_on_for_as_long_as_the_grant_may_live() {
     service.will_attempt(Ok(grant(1, TTL * 20)));
     let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
     for _ in 0..100 {
-        locked(&service.releases).push_back(Some(no_answer()));
+        service.will_release(no_response());
     }
     drop(guard);
     sleep(TTL * 5).await;
-    assert_eq!(service.asked(Op::Release).len(), 101, "the last one was answered");
+    assert_eq!(service.claims(Op::Release).len(), 101, "the last one succeeded");
 }
 
 #[tokio::test(start_paused = true)]
 async fn what_belongs_to_a_session_is_given_back_however_long_it_takes() {
     let (service, client) = Scripted { grants_belong_to_a_session: true, ..Scripted::default() }.client();
     for _ in 0..200 {
-        locked(&service.releases).push_back(Some(no_answer()));
+        service.will_release(no_response());
     }
     drop(client.lock("a").ttl(TTL).acquire().await.unwrap());
     sleep(TTL * 10).await;
-    assert_eq!(service.asked(Op::Release).len(), 201, "the last one was answered");
+    assert_eq!(service.claims(Op::Release).len(), 201, "the last one succeeded");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_extension_does_not_spoil_the_next_ones() {
     let (service, client) = Scripted::default().client();
     let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
-    service.will_extend(Some(Err(Error::new(ErrorKind::Denied, "too long"))));
+    service.will_extend(Err(Error::new(ErrorKind::Denied, "too long")));
     assert_eq!(guard.extend(TTL * 2).await.unwrap_err().kind(), ErrorKind::Denied);
     sleep(TTL).await;
-    assert_eq!(service.asked(Op::Extend)[1].ttl, TTL);
+    assert_eq!(service.claims(Op::Extend)[1].ttl, TTL);
 }
 
 #[tokio::test(start_paused = true)]
@@ -176,8 +177,8 @@ async fn what_the_service_says_is_left_of_a_grant_is_waited_for() {
 async fn a_watch_made_during_an_outage_is_made_again_after_it() {
     let (service, client) = Scripted::default().client();
     // A waiter.
-    service.is_deaf.store(true, Ordering::Relaxed);
-    service.will_attempt(no_answer());
+    service.watches_hang.store(true, Ordering::Relaxed);
+    service.will_attempt(no_response());
     for _ in 0..3 {
         service.will_attempt(Ok(Attempt::Contended(Contention::new())));
     }
@@ -186,44 +187,44 @@ async fn a_watch_made_during_an_outage_is_made_again_after_it() {
         async move { lock.acquire().await }
     });
     sleep(Duration::from_millis(100)).await;
-    service.is_deaf.store(false, Ordering::Relaxed);
-    while service.asked(Op::TryAcquire).len() < 2 {
+    service.watches_hang.store(false, Ordering::Relaxed);
+    while service.claims(Op::TryAcquire).len() < 2 {
         sleep(Duration::from_millis(1)).await;
     }
     sleep(Duration::from_millis(1)).await;
     service.hints.notify_waiters();
     sleep(Duration::from_millis(1)).await;
-    assert_eq!(service.asked(Op::TryAcquire).len(), 3, "the hint was not heard");
+    assert_eq!(service.claims(Op::TryAcquire).len(), 3, "the hint was missed");
     let guard = waiter.await.unwrap().unwrap();
 
     // The holder.
-    service.is_deaf.store(true, Ordering::Relaxed);
+    service.watches_hang.store(true, Ordering::Relaxed);
     service.hints.notify_waiters();
-    service.will_extend(Some(no_answer()));
-    let extensions = service.asked(Op::Extend).len();
-    while service.asked(Op::Extend).len() < extensions + 2 {
+    service.will_extend(no_response());
+    let extensions = service.claims(Op::Extend).len();
+    while service.claims(Op::Extend).len() < extensions + 2 {
         sleep(Duration::from_millis(1)).await;
     }
-    service.is_deaf.store(false, Ordering::Relaxed);
-    service.will_extend(Some(no_answer()));
+    service.watches_hang.store(false, Ordering::Relaxed);
+    service.will_extend(no_response());
     sleep(TTL).await;
-    service.will_extend(Some(Ok(Extension::Lost)));
+    service.will_extend(Ok(Extension::Lost));
     let start = Instant::now();
     service.hints.notify_waiters();
     assert_eq!(guard.lost().await, LossReason::Gone);
     assert!(start.elapsed() < Duration::from_millis(100), "{:?}", start.elapsed());
 }
 
-/// A service that restarts breaks the watches, is away for a moment, and may have forgotten the lock.
+/// A service that restarts breaks the watches, is briefly unavailable, and may have lost the lock.
 #[tokio::test(start_paused = true)]
 async fn a_holder_that_could_not_ask_after_a_hint_asks_again_soon_whatever_the_ttl() {
     let (service, client) = Scripted::default().client();
     let guard = client.lock("a").ttl(100 * TTL).acquire().await.unwrap();
     sleep(Duration::from_millis(200)).await;
     // The next watch can't be armed.
-    service.is_deaf.store(true, Ordering::Relaxed);
-    service.will_extend(Some(no_answer()));
-    service.will_extend(Some(Ok(Extension::Lost)));
+    service.watches_hang.store(true, Ordering::Relaxed);
+    service.will_extend(no_response());
+    service.will_extend(Ok(Extension::Lost));
     let start = Instant::now();
     service.hints.notify_waiters();
     assert_eq!(guard.lost().await, LossReason::Gone);
@@ -240,7 +241,7 @@ async fn watches_that_break_now_and_then_do_not_increase_the_backoff() {
         service.hints.notify_waiters();
     }
     sleep(Duration::from_millis(200)).await;
-    service.will_extend(Some(Ok(Extension::Lost)));
+    service.will_extend(Ok(Extension::Lost));
     let start = Instant::now();
     service.hints.notify_waiters();
     assert_eq!(guard.lost().await, LossReason::Gone);
@@ -250,22 +251,22 @@ async fn watches_that_break_now_and_then_do_not_increase_the_backoff() {
 #[tokio::test(start_paused = true)]
 async fn after_a_panic_of_the_backend_a_claim_is_released_at_its_deadline() {
     let (service, client) = Scripted { grants_belong_to_a_session: true, ..Scripted::default() }.client();
-    service.will_extend(None);
+    service.will_panic_in_extend();
     let guard = client.lock("a").acquire().await.unwrap();
     let start = Instant::now();
     assert_eq!(guard.lost().await, LossReason::Abandoned);
     sleep_until(start + TTL * 99 / 100).await;
-    assert!(service.asked(Op::Release).is_empty());
+    assert!(service.claims(Op::Release).is_empty());
     sleep_until(start + TTL).await;
-    let releases = service.asked(Op::Release);
+    let releases = service.claims(Op::Release);
     assert!(matches!(&releases[..], [claim] if claim.owner == guard.owner() && claim.unsure), "{releases:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn close_reports_a_lock_that_a_panicked_extension_may_have_prolonged() {
     let (service, client) = Scripted::default().client();
-    service.will_extend(None);
-    locked(&service.releases).push_back(None);
+    service.will_panic_in_extend();
+    service.will_panic_in_release();
     let guard = client.lock("a").acquire().await.unwrap();
     guard.extend(TTL * 10).await.unwrap_err();
     sleep(TTL * 5).await;
@@ -275,8 +276,8 @@ async fn close_reports_a_lock_that_a_panicked_extension_may_have_prolonged() {
 #[tokio::test(start_paused = true)]
 async fn close_reports_a_lock_that_may_last_longer_than_its_extension_has_confirmed() {
     let (service, client) = Scripted::default().client();
-    service.will_extend(Some(Ok(Extension::extended(TTL))));
-    locked(&service.releases).push_back(Some(Err(Error::new(ErrorKind::Denied, "denied"))));
+    service.will_extend(Ok(Extension::extended(TTL)));
+    service.will_release(Err(Error::new(ErrorKind::Denied, "denied")));
     let guard = client.lock("a").acquire().await.unwrap();
     guard.extend(TTL * 10).await.unwrap();
     guard.release().await.unwrap_err();
@@ -288,7 +289,9 @@ async fn close_reports_a_lock_that_may_last_longer_than_its_extension_has_confir
 async fn a_waiter_does_not_wait_for_the_release_of_a_grant_that_came_too_late() {
     let (service, client) = Scripted { grants_belong_to_a_session: true, ..Scripted::default() }.client();
     service.will_attempt(Ok(grant(1, Duration::ZERO)));
-    locked(&service.releases).extend(vec![Some(no_answer()); 100]);
+    for _ in 0..100 {
+        service.will_release(no_response());
+    }
     assert!(client.lock("a").wait(Duration::from_secs(1)).await.unwrap().is_held());
 }
 
@@ -296,7 +299,7 @@ async fn a_waiter_does_not_wait_for_the_release_of_a_grant_that_came_too_late() 
 async fn close_reports_a_lock_until_the_last_of_its_unreleased_grants_has_expired() {
     let (service, client) = Scripted::default().client();
     for ttl in [TTL, TTL / 10] {
-        locked(&service.releases).push_back(Some(Err(Error::new(ErrorKind::Denied, "denied"))));
+        service.will_release(Err(Error::new(ErrorKind::Denied, "denied")));
         client.lock("a").ttl(ttl).acquire().await.unwrap().release().await.unwrap_err();
     }
     sleep(TTL / 2).await;
@@ -309,7 +312,7 @@ async fn an_extension_that_has_not_started_does_not_follow_the_release() {
     let service = Scripted { extension_may_block: true, grants_belong_to_a_session: true, ..Scripted::default() };
     let (service, client) = service.client_with(clock.clone());
     // The keeper then waits to retry the release, which gives other tasks a turn.
-    locked(&service.releases).push_back(Some(no_answer()));
+    service.will_release(no_response());
     let guard = client.lock("a").acquire().await.unwrap();
     // Between two checks of the clock, so that the hint is the first thing that the keeper notices.
     sleep(Duration::from_millis(1050)).await;
@@ -317,7 +320,7 @@ async fn an_extension_that_has_not_started_does_not_follow_the_release() {
     service.hints.notify_waiters();
     sleep(Duration::from_secs(1)).await;
     assert!(!guard.is_held());
-    let requests = Vec::from_iter(locked(&service.asked).iter().map(|(op, _)| *op));
+    let requests = Vec::from_iter(locked(&service.requests).iter().map(|request| request.op));
     assert_eq!(requests, [Op::TryAcquire, Op::Release, Op::Release]);
 }
 
@@ -327,7 +330,7 @@ async fn a_wait_that_ends_during_its_first_request_reports_the_error_of_the_prev
     service.will_attempt(Err(Error::new(ErrorKind::Unavailable, "starting").without_effect().with_retry_after(TTL)));
     let wait = |millis| client.lock("a").wait(Duration::from_millis(millis)).acquire();
     let (first, second) = tokio::join!(wait(2000), wait(2200));
-    assert_eq!(service.asked(Op::TryAcquire).len(), 2);
+    assert_eq!(service.claims(Op::TryAcquire).len(), 2);
     for error in [first.unwrap_err(), second.unwrap_err()] {
         assert!(error.to_string().ends_with("starting") && error.retry_after() == Some(TTL), "{error}");
     }

@@ -1,4 +1,4 @@
-//! A service that gives no answer, or gives it late, while claims wait. Under a paused clock.
+//! A service that responds late or not at all while claims wait. Under a paused clock.
 
 use std::time::Duration;
 
@@ -98,7 +98,7 @@ async fn all_waiters_are_told_of_an_outage_even_during_the_first_ask() {
     let client = locks.client();
     let lock = client.lock("a").wait(Duration::from_secs(1));
     let (head, follower) = tokio::join!(lock.acquire(), lock.acquire());
-    assert_eq!([head, follower].map(|end| end.unwrap_err().kind()), [ErrorKind::Unavailable; 2]);
+    assert_eq!([head, follower].map(|result| result.unwrap_err().kind()), [ErrorKind::Unavailable; 2]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -136,7 +136,7 @@ async fn grants_that_always_come_too_late_are_no_busy_loop() {
     }
     let lock = locks.client().lock("a").ttl(Duration::from_millis(100)).wait(Duration::from_secs(10));
     assert_eq!(lock.acquire().await.unwrap_err().kind(), ErrorKind::Unavailable);
-    // One every 115 ms: the answer takes 110 ms, and then it waits for at least 5 ms.
+    // One every 115 ms: the response takes 110 ms, and then the client waits for at least 5 ms.
     assert!(locks.calls(Op::TryAcquire) <= 87, "{}", locks.calls(Op::TryAcquire));
 }
 
@@ -181,9 +181,9 @@ async fn a_wait_that_ended_during_an_ask_is_over() {
     assert!(locks.client().lock("a").ttl(TTL).wait(Duration::from_secs(1)).acquire().await.is_err());
     locks.heal();
     sleep(Duration::from_secs(6)).await;
-    let asked = locks.calls(Op::TryAcquire);
+    let requests = locks.calls(Op::TryAcquire);
     sleep(TTL * 3).await;
-    assert_eq!(locks.calls(Op::TryAcquire), asked, "nobody waits, and somebody asks");
+    assert_eq!(locks.calls(Op::TryAcquire), requests, "requests continued without a waiter");
     drop(elsewhere);
 }
 
@@ -205,7 +205,7 @@ async fn a_place_in_the_queue_is_given_back_even_after_a_refusal() {
 async fn the_shortest_wait_asks_once() {
     let locks = TestLocks::new();
     let lock = locks.client().lock("a").wait(Duration::from_nanos(1));
-    assert!(lock.acquire().await.unwrap().is_held(), "it was free, and the service answered at once");
+    assert!(lock.acquire().await.unwrap().is_held(), "it was free, and the service responded immediately");
     locks.hang(Op::TryAcquire);
     let busy = locks.client().lock("b").wait(Duration::from_nanos(1));
     assert_eq!(busy.acquire().await.unwrap_err().kind(), ErrorKind::Unavailable);
@@ -229,8 +229,13 @@ async fn a_wait_that_ends_just_after_a_local_holder_has_failed_is_an_outage() {
     for (is_released, wait) in [(false, TTL), (true, Duration::from_millis(5100))] {
         let locks = TestLocks::new();
         let client = locks.client();
-        let _guard = Some(client.lock("a").await.unwrap()).filter(|_| !is_released);
-        [Op::TryAcquire, Op::Extend, Op::Release].into_iter().for_each(|op| locks.hang(op));
+        let guard = client.lock("a").await.unwrap();
+        if is_released {
+            drop(guard);
+        }
+        for op in [Op::TryAcquire, Op::Extend, Op::Release] {
+            locks.hang(op);
+        }
         assert_eq!(client.lock("a").wait(wait).await.unwrap_err().kind(), ErrorKind::Unavailable);
     }
 }
@@ -247,7 +252,9 @@ async fn a_holder_survives_half_a_ttl_of_lost_requests() {
         let guard = builder.build().lock("a").ttl(ttl).await.unwrap();
         for _ in 0..30 {
             let before = locks.calls(Op::Extend);
-            (0..100).for_each(|_| locks.delay_next(Op::Extend, ttl * 100));
+            for _ in 0..100 {
+                locks.delay_next(Op::Extend, ttl * 100);
+            }
             while locks.calls(Op::Extend) == before {
                 sleep(step).await;
             }

@@ -1,4 +1,4 @@
-//! The client's own thread: blocking calls, and an application that starves its runtime. In real time.
+//! The client's dedicated thread: blocking calls, and an application that starves its runtime. In real time.
 #![expect(clippy::disallowed_methods, reason = "these tests starve a runtime on purpose")]
 
 use std::sync::Arc;
@@ -25,7 +25,7 @@ async fn on_the_callers_runtime_a_starved_holder_finds_its_lock_lost() {
     let client = LockClient::builder(MemoryBackend::new()).on_runtime(tokio::runtime::Handle::current()).build();
     let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
     std::thread::sleep(TTL * 3);
-    assert!(!guard.is_held(), "nobody extended it");
+    assert!(!guard.is_held(), "no task could extend it");
 }
 
 #[test]
@@ -88,24 +88,25 @@ fn a_guard_in_a_task_is_given_back_when_its_runtime_ends() {
         drop(guard);
     });
     drop(runtime);
-    // Long before the ttl is over, so only the guard can have freed it.
+    // The wait ends long before the lease expires, so only the guard can have released the lock.
     drop(client.lock("a").wait(ttl / 3).acquire_blocking().unwrap());
 }
 
 #[test]
 fn the_thread_ends_when_the_last_guard_is_dropped() {
     let backend = Arc::new(MemoryBackend::new());
-    let (everything, client) = (Arc::downgrade(&backend), LockClient::new(backend));
+    let weak_backend = Arc::downgrade(&backend);
+    let client = LockClient::new(backend);
     let guard = client.lock("a").acquire_blocking().unwrap();
     drop(client);
     std::thread::sleep(TTL);
-    assert!(guard.is_held() && everything.strong_count() > 0);
+    assert!(guard.is_held() && weak_backend.strong_count() > 0);
     drop(guard);
     for _ in 0..1000 {
-        if everything.strong_count() == 0 {
+        if weak_backend.strong_count() == 0 {
             return;
         }
         std::thread::sleep(Duration::from_millis(10));
     }
-    panic!("the client's thread did not let go of the backend");
+    panic!("the client's thread did not drop the backend");
 }

@@ -8,9 +8,12 @@ use lock_core::{
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
-/// Its listing takes 100 requests of a second each, and reports this many of them.
+/// A backend whose listing takes 100 requests of one second each.
 #[derive(Debug)]
-struct SlowListing(usize);
+struct SlowListing {
+    /// How many of the first requests report progress.
+    reports: usize,
+}
 
 #[async_trait]
 impl Backend for SlowListing {
@@ -37,7 +40,7 @@ impl Backend for SlowListing {
     async fn list(&self, _: &str, _: Option<&LockName>) -> Result<Page<Holder>> {
         for request in 0..100 {
             sleep(Duration::from_secs(1)).await;
-            if request < self.0 {
+            if request < self.reports {
                 report_progress();
             }
         }
@@ -48,7 +51,7 @@ impl Backend for SlowListing {
 #[tokio::test(start_paused = true)]
 async fn a_listing_times_out_only_when_its_progress_stops() {
     for (reports, expected) in [(100, Ok(0)), (50, Err(ErrorKind::Unavailable))] {
-        let builder = LockClient::builder(SlowListing(reports)).clock(lock_core::Clock::tokio());
+        let builder = LockClient::builder(SlowListing { reports }).clock(lock_core::Clock::tokio());
         let listed = builder.on_runtime(Handle::current()).build().list("").await;
         assert_eq!(listed.map(|locks| locks.len()).map_err(|error| error.kind()), expected);
     }

@@ -12,7 +12,8 @@ const TTL: Duration = Duration::from_secs(30);
 async fn lost_stays_silent_after_a_release() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(TTL).acquire().await.unwrap();
-    let (lease, lost) = (guard.lease(), guard.lost());
+    let lease = guard.lease();
+    let lost = guard.lost();
     assert_eq!(guard.release().await.unwrap(), Release::Released);
     assert_eq!(guard.release().await.unwrap(), Release::NotHeld);
     assert_eq!(guard.state(), LeaseState::Released);
@@ -53,7 +54,7 @@ async fn min_hold_puts_the_release_off() {
     let guard = client.lock("tick").ttl(TTL).min_hold(TTL * 4).acquire().await.unwrap();
     let lease = guard.lease();
     drop(guard);
-    assert!(!lease.is_held(), "whoever gave it back must not go on working under it");
+    assert!(!lease.is_held(), "the holder must stop working once it has dropped the guard");
     sleep(TTL * 3).await;
     assert!(locks.client().lock("tick").try_acquire().await.unwrap().is_none());
     let _next = locks.client().lock("tick").acquire().await.unwrap();
@@ -157,7 +158,7 @@ async fn a_refused_release_is_not_forgotten() {
     locks.fail_next(Op::Release, ErrorKind::Denied);
     assert_eq!(guard.release().await.unwrap_err().kind(), ErrorKind::Denied);
     assert_eq!(guard.release().await.unwrap_err().kind(), ErrorKind::Denied, "the lock is still there");
-    assert_eq!(client.close(Duration::from_secs(1)).await.len(), 1, "and closing says so");
+    assert_eq!(client.close(Duration::from_secs(1)).await.len(), 1, "closing reports it");
     sleep(TTL).await;
     assert!(client.close(Duration::from_secs(1)).await.is_empty());
 }

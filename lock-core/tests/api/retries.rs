@@ -1,7 +1,7 @@
 //! When, and for how long, failed requests are retried. Under a paused clock.
 use std::time::Duration;
 
-use crate::scripted::{Scripted, TTL, locked};
+use crate::scripted::{Scripted, TTL};
 use lock_core::{Attempt, Contention, Error, ErrorKind, Op, Place, TestLocks};
 use tokio::time::{Instant, sleep};
 
@@ -50,7 +50,8 @@ async fn a_requested_delay_outlasts_neither_the_wait_nor_a_place_in_the_queue() 
     service.will_attempt(Err(busy().with_retry_after(Duration::MAX)));
     let started = Instant::now();
     let error = locks.lock("a").wait(SECOND).await.unwrap_err();
-    assert_eq!((started.elapsed(), error.retry_after()), (SECOND, Some(Duration::MAX)));
+    assert_eq!(started.elapsed(), SECOND);
+    assert_eq!(error.retry_after(), Some(Duration::MAX));
 
     service.will_attempt(Ok(Attempt::Contended(Contention::new().with_place(Place::new("1")))));
     service.will_attempt(Err(busy().with_retry_after(HOUR)));
@@ -72,15 +73,15 @@ async fn an_upper_bound_does_not_lengthen_the_backoff() {
 async fn an_extension_is_retried_after_the_requested_delay_or_before_the_deadline() {
     for delay in [SECOND * 8, HOUR] {
         let (service, locks) = Scripted::default().client();
-        service.will_extend(Some(Err(busy().with_retry_after(delay))));
+        service.will_extend(Err(busy().with_retry_after(delay)));
         let guard = locks.lock("a").await.unwrap();
-        while service.asked(Op::Extend).is_empty() {
+        while service.claims(Op::Extend).is_empty() {
             sleep(SECOND / 10).await;
         }
         sleep(SECOND * 7).await;
-        assert_eq!(service.asked(Op::Extend).len(), 1);
+        assert_eq!(service.claims(Op::Extend).len(), 1);
         sleep(SECOND * 2).await;
-        assert_eq!(service.asked(Op::Extend).len(), if delay == HOUR { 1 } else { 2 });
+        assert_eq!(service.claims(Op::Extend).len(), if delay == HOUR { 1 } else { 2 });
         sleep(TTL * 2).await;
         guard.finish().await.unwrap();
     }
@@ -89,10 +90,10 @@ async fn an_extension_is_retried_after_the_requested_delay_or_before_the_deadlin
 #[tokio::test(start_paused = true)]
 async fn a_release_is_retried_after_the_requested_delay() {
     let (service, locks) = Scripted::default().client();
-    locked(&service.releases).push_back(Some(Err(busy().with_retry_after(SECOND * 8))));
+    service.will_release(Err(busy().with_retry_after(SECOND * 8)));
     drop(locks.lock("a").await.unwrap());
     sleep(SECOND * 7).await;
-    assert_eq!(service.asked(Op::Release).len(), 1);
+    assert_eq!(service.claims(Op::Release).len(), 1);
     sleep(SECOND * 2).await;
-    assert_eq!(service.asked(Op::Release).len(), 2);
+    assert_eq!(service.claims(Op::Release).len(), 2);
 }

@@ -40,7 +40,8 @@ async fn a_loss_drops_the_body() {
             self.0.store(true, Ordering::Relaxed);
         }
     }
-    let (locks, dropped) = (TestLocks::new(), Arc::<AtomicBool>::default());
+    let locks = TestLocks::new();
+    let dropped = Arc::<AtomicBool>::default();
     let lock = locks.client().lock("a").ttl(TTL);
     let running = tokio::spawn({
         let witness = SetOnDrop(Arc::clone(&dropped));

@@ -1,4 +1,4 @@
-//! A service that answers what the test says.
+//! A service whose responses the test scripts.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,22 +14,35 @@ use tokio::sync::Notify;
 
 pub(crate) const TTL: Duration = Duration::from_secs(30);
 
-/// A service that answers what the test says, and remembers the claims. By default it says yes.
+/// A service that returns scripted responses and records the requests. Without a script, every request succeeds.
 #[derive(Debug, Default)]
 pub(crate) struct Scripted {
     pub(crate) attempts: Mutex<VecDeque<Result<Attempt>>>,
-    pub(crate) extensions: Mutex<VecDeque<Option<Result<Extension>>>>,
-    pub(crate) releases: Mutex<VecDeque<Option<Result<Release>>>>,
-    pub(crate) asked: Mutex<Vec<(Op, Claim)>>,
+    pub(crate) extensions: Mutex<VecDeque<Action<Extension>>>,
+    pub(crate) releases: Mutex<VecDeque<Action<Release>>>,
+    pub(crate) requests: Mutex<Vec<Request>>,
     pub(crate) watched: Mutex<Vec<Option<Place>>>,
-    /// Whether a watch is never armed.
-    pub(crate) is_deaf: AtomicBool,
+    /// Whether new watches are never armed, and so miss every hint.
+    pub(crate) watches_hang: AtomicBool,
     pub(crate) hints: Notify,
     /// How long an acquire takes.
     pub(crate) latency: Duration,
     pub(crate) ttl_is_fixed: bool,
     pub(crate) grants_belong_to_a_session: bool,
     pub(crate) extension_may_block: bool,
+}
+
+/// What the service does with one request.
+#[derive(Debug)]
+pub(crate) enum Action<T> {
+    Respond(Result<T>),
+    Panic,
+}
+
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) op: Op,
+    pub(crate) claim: Claim,
 }
 
 impl Scripted {
@@ -42,21 +55,34 @@ impl Scripted {
         (service, LockClient::builder(service).clock(clock).on_runtime(Handle::current()).build())
     }
 
-    pub(crate) fn will_attempt(&self, answer: Result<Attempt>) {
-        locked(&self.attempts).push_back(answer);
+    pub(crate) fn will_attempt(&self, response: Result<Attempt>) {
+        locked(&self.attempts).push_back(response);
     }
 
-    /// `None` lets the call panic.
-    pub(crate) fn will_extend(&self, answer: Option<Result<Extension>>) {
-        locked(&self.extensions).push_back(answer);
+    pub(crate) fn will_extend(&self, response: Result<Extension>) {
+        locked(&self.extensions).push_back(Action::Respond(response));
     }
 
-    pub(crate) fn asked(&self, op: Op) -> Vec<Claim> {
-        locked(&self.asked).iter().filter(|(asked, _)| *asked == op).map(|(_, claim)| claim.clone()).collect()
+    pub(crate) fn will_panic_in_extend(&self) {
+        locked(&self.extensions).push_back(Action::Panic);
     }
 
-    pub(crate) fn note(&self, op: Op, claim: &Claim) {
-        locked(&self.asked).push((op, claim.clone()));
+    pub(crate) fn will_release(&self, response: Result<Release>) {
+        locked(&self.releases).push_back(Action::Respond(response));
+    }
+
+    pub(crate) fn will_panic_in_release(&self) {
+        locked(&self.releases).push_back(Action::Panic);
+    }
+
+    /// Returns the claim of each `op` request so far.
+    pub(crate) fn claims(&self, op: Op) -> Vec<Claim> {
+        let requests = locked(&self.requests);
+        requests.iter().filter(|request| request.op == op).map(|request| request.claim.clone()).collect()
+    }
+
+    fn record(&self, op: Op, claim: &Claim) {
+        locked(&self.requests).push(Request { op, claim: claim.clone() });
     }
 }
 
@@ -76,23 +102,34 @@ impl Backend for &'static Scripted {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        self.note(Op::TryAcquire, claim);
+        self.record(Op::TryAcquire, claim);
         if !self.latency.is_zero() {
             tokio::time::sleep(self.latency).await;
         }
-        let answer = locked(&self.attempts).pop_front();
-        answer.unwrap_or_else(|| Ok(grant(claim.above.map_or(1, |above| above.as_u64() + 1), claim.ttl)))
+        if let Some(response) = locked(&self.attempts).pop_front() {
+            return response;
+        }
+        let next_token = claim.above.map_or(1, |above| above.as_u64() + 1);
+        Ok(grant(next_token, claim.ttl))
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.note(Op::Extend, claim);
-        let answer = locked(&self.extensions).pop_front();
-        answer.unwrap_or_else(|| Some(Ok(Extension::extended(claim.ttl)))).expect("told to panic")
+        self.record(Op::Extend, claim);
+        let action = locked(&self.extensions).pop_front();
+        match action {
+            Some(Action::Respond(response)) => response,
+            Some(Action::Panic) => panic!("scripted panic"),
+            None => Ok(Extension::extended(claim.ttl)),
+        }
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        self.note(Op::Release, claim);
-        locked(&self.releases).pop_front().unwrap_or(Some(Ok(Release::Released))).expect("told to panic")
+        self.record(Op::Release, claim);
+        match locked(&self.releases).pop_front() {
+            Some(Action::Respond(response)) => response,
+            Some(Action::Panic) => panic!("scripted panic"),
+            None => Ok(Release::Released),
+        }
     }
 
     async fn inspect(&self, _: &LockName) -> Result<Option<Holder>> {
@@ -101,7 +138,7 @@ impl Backend for &'static Scripted {
 
     async fn watch(&self, claim: &Claim, _: Watching) {
         locked(&self.watched).push(claim.place.clone());
-        if self.is_deaf.load(Ordering::Relaxed) {
+        if self.watches_hang.load(Ordering::Relaxed) {
             std::future::pending().await
         }
         self.hints.notified().await;
@@ -109,7 +146,7 @@ impl Backend for &'static Scripted {
 }
 
 pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("nobody panics while holding it")
+    mutex.lock().expect("no thread panics while holding it")
 }
 
 pub(crate) fn token(number: u64) -> FencingToken {
@@ -120,6 +157,6 @@ pub(crate) fn grant(number: u64, ttl: Duration) -> Attempt {
     Attempt::Granted(Grant::new(token(number), ttl))
 }
 
-pub(crate) fn no_answer<T>() -> Result<T> {
-    Err(Error::new(ErrorKind::Unavailable, "no answer"))
+pub(crate) fn no_response<T>() -> Result<T> {
+    Err(Error::new(ErrorKind::Unavailable, "no response"))
 }

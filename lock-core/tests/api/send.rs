@@ -22,12 +22,13 @@ assert_impl_all!(LeaseSet: Clone, Send, Sync);
 assert_impl_all!(Permit: Send, Sync);
 assert_impl_all!(LockSet: Send, Sync);
 assert_impl_all!(Observer: Send, Unpin, futures_util::Stream);
-// A guard has the methods of its lease. If that could be cloned, so could a guard, and the clone would not keep the lock.
+// A guard has the methods of its lease. If a lease were `Clone`, `guard.clone()` would compile, but the clone would
+// not keep the lock.
 assert_not_impl_any!(Lease: Clone);
 
 fn spawnable<F: Future + Send>(_: F) {}
 
-/// It compiles: that is the test. It is never run.
+/// The test is that this compiles. It is never run.
 #[expect(dead_code, reason = "checked by the compiler")]
 fn every_future_is_send(client: &'static LockClient, lock: &'static Lock, guard: &'static LockGuard) {
     spawnable(client.list(""));

@@ -190,11 +190,14 @@ async fn a_force_release_is_noticed_by_the_affected_local_readers_without_a_watc
 #[tokio::test(start_paused = true)]
 async fn a_name_in_a_set_is_exclusive_unless_all_its_locks_are_shared() {
     let client = TestLocks::new().client();
-    let lock = |is_shared| if is_shared { client.lock("a").shared() } else { client.lock("a") };
-    for (are_shared, mode) in
-        [([true; 3], Mode::Shared), ([false, true, true], Mode::Exclusive), ([true, false, true], Mode::Exclusive)]
-    {
-        let set = client.all(are_shared.map(lock)).await.unwrap();
+    let exclusive = || client.lock("a");
+    let shared = || client.lock("a").shared();
+    for (locks, mode) in [
+        ([shared(), shared(), shared()], Mode::Shared),
+        ([exclusive(), shared(), shared()], Mode::Exclusive),
+        ([shared(), exclusive(), shared()], Mode::Exclusive),
+    ] {
+        let set = client.all(locks).await.unwrap();
         assert_eq!(Vec::from_iter(set.iter().map(|lease| lease.mode())), [mode]);
         set.finish().await.unwrap();
     }

@@ -36,16 +36,20 @@ async fn a_retried_attempt_ends_at_a_holder_or_a_rejection() {
 async fn retries_at_the_start_end_with_the_timeouts() {
     let locks = TestLocks::new();
     for op in [Op::TryAcquire, Op::Inspect] {
-        (0..1000).for_each(|_| locks.fail_next(op, ErrorKind::Unavailable));
+        for _ in 0..1000 {
+            locks.fail_next(op, ErrorKind::Unavailable);
+        }
     }
     let client = locks.client();
     let started = Instant::now();
     let error = client.lock("a").retry_short_lived_errors().try_acquire().await.unwrap_err();
-    assert!(error.kind() == ErrorKind::Unavailable && (15..=17).contains(&started.elapsed().as_secs()));
+    assert_eq!(error.kind(), ErrorKind::Unavailable);
+    assert!((15..=17).contains(&started.elapsed().as_secs()));
     for (wait, seconds) in [(Duration::ZERO, 13..15), (SECOND * 60, 58..60)] {
         let started = Instant::now();
         let error = check_with_retries(&client, wait, |_, _| ()).await.unwrap_err();
-        assert!(error.kind() == ErrorKind::Unavailable && seconds.contains(&started.elapsed().as_secs()));
+        assert_eq!(error.kind(), ErrorKind::Unavailable);
+        assert!(seconds.contains(&started.elapsed().as_secs()));
     }
 }
 
@@ -66,8 +70,10 @@ async fn waiters_of_every_kind_outlast_a_brief_rejection() {
     let client = locks.client();
     let fault = async {
         sleep(SECOND).await;
-        for (op, kind) in [(Op::TryAcquire, ErrorKind::Denied), (Op::TryAcquire, ErrorKind::InvalidConfig)] {
-            (0..5).for_each(|_| locks.fail_next(op, kind));
+        for kind in [ErrorKind::Denied, ErrorKind::InvalidConfig] {
+            for _ in 0..5 {
+                locks.fail_next(Op::TryAcquire, kind);
+            }
         }
         locks.fail_next(Op::ReadWatermark, ErrorKind::Denied);
         sleep(SECOND * 60).await;
@@ -86,7 +92,9 @@ async fn a_lasting_rejection_ends_a_wait() {
     let _holder = locks.hold_elsewhere("a").await;
     let waiter = tokio::spawn(locks.client().lock("a").acquire());
     sleep(SECOND).await;
-    (0..1000).for_each(|_| locks.fail_next(Op::TryAcquire, ErrorKind::Denied));
+    for _ in 0..1000 {
+        locks.fail_next(Op::TryAcquire, ErrorKind::Denied);
+    }
     let started = Instant::now();
     assert_eq!(waiter.await.unwrap().unwrap_err().kind(), ErrorKind::Denied);
     assert!((30..35).contains(&started.elapsed().as_secs()), "{:?}", started.elapsed());
@@ -102,7 +110,9 @@ async fn a_loss_carries_the_last_failure_since_a_success() {
     guard.extend(guard.ttl()).await.unwrap();
     assert!(guard.last_failure().is_none());
 
-    (0..1000).for_each(|_| locks.fail_next(Op::Extend, ErrorKind::Denied));
+    for _ in 0..1000 {
+        locks.fail_next(Op::Extend, ErrorKind::Denied);
+    }
     guard.lost().await;
     let error = guard.finish().await.unwrap_err();
     let cause = error.source().unwrap().downcast_ref::<Error>().unwrap();

@@ -27,12 +27,13 @@ async fn abandon(service: &TestLocks, name: &str) {
     guard.lost().await;
 }
 
-async fn mark(service: &TestLocks, name: &str) -> u64 {
+/// Returns the takeover mark in its stored encoding.
+async fn read_mark(service: &TestLocks, name: &str) -> u64 {
     service.raise_watermark(&format!("@takeover:{name}").parse().unwrap(), 0).await.unwrap()
 }
 
 /// Asserts that `acquire` succeeds after this many whole seconds.
-async fn takes<T>(seconds: u64, acquire: impl Future<Output = Result<T>>) -> T {
+async fn assert_takes<T>(seconds: u64, acquire: impl Future<Output = Result<T>>) -> T {
     let started = Instant::now();
     let acquired = acquire.await.unwrap();
     assert_eq!(started.elapsed().as_secs(), seconds);
@@ -43,14 +44,14 @@ async fn takes<T>(seconds: u64, acquire: impl Future<Output = Result<T>>) -> T {
 async fn an_orderly_hand_off_has_no_delay() {
     let service = TestLocks::new();
     let lock = client(&service).lock("a");
-    takes(0, lock.acquire()).await.finish().await.unwrap();
-    assert_eq!(mark(&service, "a").await, 2310);
-    drop(takes(0, lock.acquire()).await);
-    let _limited = takes(0, lock.clone().max_hold(SECOND).acquire()).await;
+    assert_takes(0, lock.acquire()).await.finish().await.unwrap();
+    assert_eq!(read_mark(&service, "a").await, 2310);
+    drop(assert_takes(0, lock.acquire()).await);
+    let _limited = assert_takes(0, lock.clone().max_hold(SECOND).acquire()).await;
     let closing = client(&service);
-    let _closed = takes(1, closing.lock("a").acquire()).await;
+    let _closed = assert_takes(1, closing.lock("a").acquire()).await;
     assert!(closing.close(SECOND).await.is_empty());
-    drop(takes(0, lock.acquire()).await);
+    drop(assert_takes(0, lock.acquire()).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -67,14 +68,14 @@ async fn every_kind_of_caller_waits_out_the_delay() {
     for name in ["never", "briefly", "gpu/permit/0", "x", "y", "leader", "job"] {
         abandon(&service, name).await;
     }
-    assert!(takes(10, locks.lock("never").try_acquire()).await.is_some());
-    assert!(takes(10, locks.lock("briefly").try_acquire_for(SECOND)).await.is_some());
-    assert!(takes(10, locks.semaphore("gpu", 1).try_acquire_for(SECOND)).await.is_some());
-    assert!(takes(10, locks.all([locks.lock("x"), locks.lock("y")]).try_acquire()).await.is_some());
-    assert!(takes(10, locks.election("leader").campaign(async |_| ())).await.is_some());
+    assert!(assert_takes(10, locks.lock("never").try_acquire()).await.is_some());
+    assert!(assert_takes(10, locks.lock("briefly").try_acquire_for(SECOND)).await.is_some());
+    assert!(assert_takes(10, locks.semaphore("gpu", 1).try_acquire_for(SECOND)).await.is_some());
+    assert!(assert_takes(10, locks.all([locks.lock("x"), locks.lock("y")]).try_acquire()).await.is_some());
+    assert!(assert_takes(10, locks.election("leader").campaign(async |_| ())).await.is_some());
     let job = locks.lock("job").wait(Duration::ZERO);
-    assert!(takes(10, job.run_once_per(SECOND * 3600, async |_| ())).await.is_some());
-    assert_eq!(mark(&service, "gpu/gate").await, 0);
+    assert!(assert_takes(10, job.run_once_per(SECOND * 3600, async |_| ())).await.is_some());
+    assert_eq!(read_mark(&service, "gpu/gate").await, 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -82,8 +83,8 @@ async fn a_job_whose_period_is_shorter_than_the_delay_runs_in_a_later_period() {
     let service = TestLocks::new();
     abandon(&service, "job").await;
     let job = client(&service).lock("job");
-    assert!(takes(10, job.run_once_per(SECOND * 2, async |_| ())).await.is_none());
-    assert!(takes(0, job.run_once_per(SECOND * 2, async |_| ())).await.is_some());
+    assert!(assert_takes(10, job.run_once_per(SECOND * 2, async |_| ())).await.is_none());
+    assert!(assert_takes(0, job.run_once_per(SECOND * 2, async |_| ())).await.is_some());
 }
 
 #[tokio::test(start_paused = true)]
@@ -95,7 +96,7 @@ async fn a_cancelled_takeover_is_completed_in_the_background() {
     sleep(SECOND * 8).await;
     assert!(other.try_acquire().await.unwrap().is_none());
     sleep(SECOND * 2).await;
-    assert!(takes(0, other.try_acquire()).await.is_some());
+    assert!(assert_takes(0, other.try_acquire()).await.is_some());
 }
 
 #[tokio::test(start_paused = true)]
@@ -108,8 +109,9 @@ async fn closing_during_the_delay_leaves_the_mark_open() {
         locks.close(SECOND).await
     };
     let (acquired, unreleased) = tokio::join!(locks.lock("a").acquire(), close);
-    assert_eq!((acquired.unwrap_err().kind(), unreleased), (ErrorKind::Closed, Vec::new()));
-    drop(takes(10, client(&service).lock("a").acquire()).await);
+    assert_eq!(acquired.unwrap_err().kind(), ErrorKind::Closed);
+    assert_eq!(unreleased, []);
+    drop(assert_takes(10, client(&service).lock("a").acquire()).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -123,7 +125,7 @@ async fn a_loss_during_the_delay_restarts_a_wait_and_fails_a_single_attempt() {
     };
     let (tried, ()) = tokio::join!(lock.try_acquire(), evict());
     assert_eq!(tried.unwrap_err().kind(), ErrorKind::Unavailable);
-    let (guard, ()) = tokio::join!(takes(13, lock.acquire()), evict());
+    let (guard, ()) = tokio::join!(assert_takes(13, lock.acquire()), evict());
     assert!(guard.is_held());
 }
 
@@ -135,20 +137,21 @@ async fn the_options_of_a_hold_apply_after_the_delay() {
         abandon(&service, name).await;
     }
     let loss = async |guard: LockGuard| Ok(guard.lost().await);
-    let manual = takes(10, locks.lock("manual").ttl(SECOND * 3).auto_extend(false).acquire()).await;
-    assert_eq!(takes(2, loss(manual)).await, LossReason::Expired);
-    let limited = takes(10, locks.lock("max").max_hold(SECOND * 4).acquire()).await;
+    let manual = assert_takes(10, locks.lock("manual").ttl(SECOND * 3).auto_extend(false).acquire()).await;
+    assert_eq!(assert_takes(2, loss(manual)).await, LossReason::Expired);
+    let limited = assert_takes(10, locks.lock("max").max_hold(SECOND * 4).acquire()).await;
     assert_eq!(limited.remaining(), SECOND * 4);
-    assert_eq!(takes(4, loss(limited)).await, LossReason::MaxHold);
-    takes(5, takes(10, locks.lock("min").min_hold(SECOND * 5).acquire()).await.finish()).await;
+    assert_eq!(assert_takes(4, loss(limited)).await, LossReason::MaxHold);
+    let with_min_hold = assert_takes(10, locks.lock("min").min_hold(SECOND * 5).acquire()).await;
+    assert_takes(5, with_min_hold.finish()).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_longer_of_two_delays_counts() {
-    for (own, expected) in [(1, 10), (20, 20)] {
+    for (own_delay, expected) in [(1, 10), (20, 20)] {
         let service = TestLocks::new();
         abandon(&service, "a").await;
-        drop(takes(expected, client_with(&service, SECOND * own).lock("a").acquire()).await);
+        drop(assert_takes(expected, client_with(&service, SECOND * own_delay).lock("a").acquire()).await);
     }
 }
 
@@ -159,10 +162,10 @@ async fn a_failed_request_is_retried_and_causes_no_delay() {
     service.fail_next(Op::ReadWatermark, ErrorKind::Unavailable);
     service.lose_reply(Op::RaiseWatermark);
     service.fail_next(Op::Extend, ErrorKind::Unavailable);
-    let guard = takes(0, lock.acquire()).await;
+    let guard = assert_takes(0, lock.acquire()).await;
     service.fail_next(Op::RaiseWatermark, ErrorKind::Unavailable);
     drop(guard);
-    drop(takes(0, client(&service).lock("a").acquire()).await);
+    drop(assert_takes(0, client(&service).lock("a").acquire()).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -172,7 +175,7 @@ async fn a_mark_that_cannot_be_closed_does_not_fail_the_release() {
     let guard = lock.acquire().await.unwrap();
     service.fail_next(Op::RaiseWatermark, ErrorKind::Denied);
     guard.finish().await.unwrap();
-    drop(takes(10, lock.acquire()).await);
+    drop(assert_takes(10, lock.acquire()).await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -199,7 +202,8 @@ async fn an_unusable_delay_is_refused() {
         let refused = LockClient::builder(MemoryBackend::with_clock(Clock::tokio())).takeover_delay(delay);
         assert_eq!(refused.unwrap_err().kind(), ErrorKind::InvalidConfig);
     }
-    let refused = LockClient::builder(Scripted::default().client().0).takeover_delay(DELAY);
+    let (without_watermarks, _) = Scripted::default().client();
+    let refused = LockClient::builder(without_watermarks).takeover_delay(DELAY);
     assert!(refused.unwrap_err().to_string().contains("needs watermarks"));
 }
 
@@ -209,7 +213,7 @@ async fn a_holder_restores_a_lost_mark() {
     let _guard = client(&service).lock("a").await.unwrap();
     service.clear_watermark(&"@takeover:a".parse().unwrap()).await.unwrap();
     sleep(DELAY / 2).await;
-    assert_eq!(mark(&service, "a").await, 1310);
+    assert_eq!(read_mark(&service, "a").await, 1310);
 }
 
 #[tokio::test(start_paused = true)]
@@ -220,8 +224,8 @@ async fn a_mark_that_is_higher_than_the_one_that_was_read_restarts_the_takeover(
         sleep(SECOND).await;
         service.raise_watermark(&"@takeover:a".parse().unwrap(), 3310).await.unwrap();
     };
-    let (_guard, ()) = tokio::join!(takes(12, client(&service).lock("a").acquire()), raise);
-    assert_eq!(mark(&service, "a").await, 5310);
+    let (_guard, ()) = tokio::join!(assert_takes(12, client(&service).lock("a").acquire()), raise);
+    assert_eq!(read_mark(&service, "a").await, 5310);
 }
 
 #[tokio::test(start_paused = true)]
@@ -230,5 +234,5 @@ async fn a_job_retries_a_hiccup_after_a_long_delay() {
     abandon(&service, "a").await;
     service.fail_next(Op::RaiseWatermark, ErrorKind::Unavailable);
     let job = client_with(&service, SECOND * 30).lock("a").retry_short_lived_errors();
-    assert!(takes(30, job.try_acquire()).await.is_some());
+    assert!(assert_takes(30, job.try_acquire()).await.is_some());
 }

@@ -1,4 +1,4 @@
-//! The URL grammar: what is read, what is refused, and that a password is never shown.
+//! The URL grammar: what is parsed, what is rejected, and that a password is never shown.
 use lock_core::{ErrorKind, LockUrl};
 use proptest::prelude::*;
 
@@ -11,7 +11,9 @@ fn parts(url: &LockUrl) -> String {
         Some(port) => format!("host={} port={port}", host.name()),
         None => format!("host={}", host.name()),
     }));
-    parts.extend(Some(url.path()).filter(|path| !path.is_empty()).map(|path| format!("path={path}")));
+    if !url.path().is_empty() {
+        parts.push(format!("path={}", url.path()));
+    }
     parts.extend(url.options().map(|(name, value)| format!("{name}={value}")));
     parts.join(" ")
 }
@@ -204,11 +206,15 @@ proptest! {
 
     #[test]
     fn no_single_slip_lets_an_error_show_the_password(
-        text in url_with("hunter2"), at in any::<prop::sample::Index>(), slip in "[@:/?#%,\\[ ]?", replace in any::<bool>(),
+        text in url_with("hunter2"),
+        at in any::<prop::sample::Index>(),
+        typo in "[@:/?#%,\\[ ]?",
+        replaces in any::<bool>(),
     ) {
         let at = at.index(text.len());
         // All of the text is ASCII, since the rest is percent-encoded.
-        let broken = format!("{}{slip}{}", &text[..at], &text[at + usize::from(replace)..]);
+        let rest = if replaces { &text[at + 1..] } else { &text[at..] };
+        let broken = format!("{}{typo}{rest}", &text[..at]);
         if let Err(error) = broken.parse::<LockUrl>() {
             let shown = format!("{error} {error:?}");
             prop_assert!(!shown.contains("hunter2"), "{}: {}", broken, shown);

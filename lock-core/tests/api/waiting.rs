@@ -1,4 +1,4 @@
-//! How a claim waits: the local queue, time-outs, outages and hints. All under a paused clock.
+//! How a claim waits: the local queue, timeouts, outages and hints. All under a paused clock.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,7 +18,8 @@ async fn a_waiter_gets_the_lock_when_it_is_given_back() {
         async move { lock.acquire().await.map(|guard| (guard.token(), Instant::now())) }
     });
     sleep(TTL * 3).await;
-    let (token, released) = (elsewhere.token(), Instant::now());
+    let token = elsewhere.token();
+    let released = Instant::now();
     elsewhere.release().await.unwrap();
     let (next, granted) = waiter.await.unwrap().unwrap();
     assert!(next > token);
@@ -68,7 +69,7 @@ async fn a_wait_of_zero_asks_once() {
 
 #[tokio::test(start_paused = true)]
 async fn ten_thousand_waiters_ask_the_service_no_more_than_one_does() {
-    let [one, many] = [1, 10_000].map(async |waiters| {
+    let count_requests = async |waiters: usize| {
         let locks = TestLocks::new();
         let _elsewhere = locks.hold_elsewhere("a").await;
         let mut waiting = JoinSet::new();
@@ -77,9 +78,10 @@ async fn ten_thousand_waiters_ask_the_service_no_more_than_one_does() {
         }
         sleep(TTL * 10).await;
         locks.calls(Op::TryAcquire) + locks.calls(Op::Watch)
-    });
-    let (one, many) = (one.await, many.await);
-    // They ask at random moments.
+    };
+    let one = count_requests(1).await;
+    let many = count_requests(10_000).await;
+    // The counts differ, since waiters poll at random times.
     assert!(many < one * 2, "{one} calls for one, {many} for all");
 }
 
@@ -92,7 +94,8 @@ async fn ten_thousand_local_waiters_get_their_turn_in_order_and_ask_once_each() 
     let served = Arc::new(Mutex::new(Vec::new()));
     let waiters: Vec<_> = (0..WAITERS)
         .map(|number| {
-            let (lock, served) = (client.lock("a").ttl(TTL), Arc::clone(&served));
+            let lock = client.lock("a").ttl(TTL);
+            let served = Arc::clone(&served);
             tokio::spawn(async move {
                 let guard = lock.acquire().await.unwrap();
                 served.lock().unwrap().push((number, guard.token()));
@@ -101,7 +104,7 @@ async fn ten_thousand_local_waiters_get_their_turn_in_order_and_ask_once_each() 
         })
         .collect();
     sleep(TTL / 20).await;
-    assert_eq!(locks.calls(Op::TryAcquire), 1, "followers asked the service");
+    assert_eq!(locks.calls(Op::TryAcquire), 1, "local waiters sent requests");
     first.release().await.unwrap();
     for waiter in waiters {
         waiter.await.unwrap();
@@ -145,7 +148,7 @@ async fn try_acquire_does_not_ask_while_this_client_holds() {
     guard.lost().await;
     locks.heal();
     sleep(Duration::from_millis(1)).await;
-    assert!(client.lock("a").try_acquire().await.unwrap().is_some(), "a lost guard is no reason not to ask");
+    assert!(client.lock("a").try_acquire().await.unwrap().is_some(), "a lost guard blocked the request");
 }
 
 #[tokio::test(start_paused = true)]
@@ -160,7 +163,7 @@ async fn try_acquire_overtakes_the_line() {
     sleep(Duration::from_secs(1)).await;
     locks.heal();
     let tried = client.lock("a").ttl(TTL).try_acquire().await.unwrap();
-    // The one that the service served first has the lock, and the other one does not.
+    // Exactly one of the two has the lock: the one that the service served first.
     assert_eq!(tried.is_some(), !waiter.is_finished());
     drop(tried);
     assert!(waiter.await.unwrap().unwrap().is_held());
@@ -222,7 +225,7 @@ async fn waiting_is_cheap_while_the_lock_is_simply_held() {
     let elsewhere = locks.hold_elsewhere("a").await;
     let error = locks.client().lock("a").wait(TTL * 10).acquire().await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Timeout);
-    assert!(locks.calls(Op::TryAcquire) <= 10 * 30, "{} asks in 300 s", locks.calls(Op::TryAcquire));
+    assert!(locks.calls(Op::TryAcquire) <= 10 * 30, "{} requests in 300 s", locks.calls(Op::TryAcquire));
     assert!(locks.calls(Op::Watch) <= 3, "{} watches for one wait", locks.calls(Op::Watch));
     drop(elsewhere);
 }
@@ -281,7 +284,7 @@ async fn a_waiter_asks_often_enough_to_keep_its_place() {
     let lock = locks.client().lock("a").ttl(Duration::from_secs(3)).wait(TTL);
     let waiter = tokio::spawn(async move { lock.acquire().await });
     sleep(Duration::from_secs(20)).await;
-    assert!(locks.calls(Op::TryAcquire) >= 20, "{} asks in 20 s, with a ttl of 3 s", locks.calls(Op::TryAcquire));
+    assert!(locks.calls(Op::TryAcquire) >= 20, "{} requests in 20 s, with a TTL of 3 s", locks.calls(Op::TryAcquire));
     waiter.abort();
     drop(elsewhere);
 }
@@ -311,7 +314,7 @@ async fn the_next_in_line_is_served_while_the_losers_extension_hangs() {
     let next = tokio::spawn(async move { lock.acquire().await });
     locks.hang(Op::Extend);
     guard.lost().await;
-    // The service's own end of the grant.
+    // Wait until the grant has also expired at the service.
     sleep(TTL / 100).await;
     let start = Instant::now();
     assert!(next.await.unwrap().unwrap().is_held());

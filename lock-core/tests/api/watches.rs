@@ -1,4 +1,4 @@
-//! Whatever a backend does in `watch`, its client's calls go on. Under a paused clock.
+//! Whatever a backend does in `watch`, its client's calls make progress. Under a paused clock.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -18,11 +18,11 @@ const TTL: Duration = Duration::from_secs(3);
 /// What a watch does with the only connection.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Watch {
-    /// It keeps asking, and each answer takes a while.
-    Asks,
-    /// It waits for a message on it, for ever.
+    /// It polls the service, and each response is slow.
+    Polls,
+    /// It holds the connection forever, waiting for a message.
     Listens,
-    /// It panics as soon as it has looked.
+    /// It panics immediately.
     Panics,
 }
 
@@ -39,8 +39,13 @@ struct OneConnection {
 
 impl OneConnection {
     fn new(memory: &MemoryBackend, watch: Watch) -> Self {
-        let (connection, watches, hanging) = Default::default();
-        Self { memory: memory.clone(), connection, watches, hanging, watch }
+        Self {
+            memory: memory.clone(),
+            connection: Arc::default(),
+            watches: Arc::default(),
+            hanging: Arc::default(),
+            watch,
+        }
     }
 
     fn client(self) -> LockClient {
@@ -55,35 +60,36 @@ impl Backend for OneConnection {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let _mine = self.connection.lock().await;
+        let _connection = self.connection.lock().await;
         self.memory.try_acquire(claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        let _mine = self.connection.lock().await;
+        let _connection = self.connection.lock().await;
         #[allow(deprecated, reason = "`try_update` requires Rust 1.95")]
-        if self.hanging.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |hanging| hanging.checked_sub(1)).is_ok() {
+        let decremented = self.hanging.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1));
+        if decremented.is_ok() {
             pending().await
         }
         self.memory.extend(claim).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        let _mine = self.connection.lock().await;
+        let _connection = self.connection.lock().await;
         self.memory.release(claim).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        let _mine = self.connection.lock().await;
+        let _connection = self.connection.lock().await;
         self.memory.inspect(name).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
         self.watches.fetch_add(1, Ordering::Relaxed);
         match self.watch {
-            Watch::Asks => loop {
+            Watch::Polls => loop {
                 {
-                    let _mine = self.connection.lock().await;
+                    let _connection = self.connection.lock().await;
                     sleep(TTL / 10).await;
                     if timeout(Duration::ZERO, self.memory.watch(claim, what)).await.is_ok() {
                         return;
@@ -92,17 +98,17 @@ impl Backend for OneConnection {
                 sleep(TTL / 30).await;
             },
             Watch::Listens => {
-                let _mine = self.connection.lock().await;
+                let _connection = self.connection.lock().await;
                 pending().await
             }
-            Watch::Panics => panic!("told to panic"),
+            Watch::Panics => panic!("scripted panic"),
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_watch_that_holds_what_the_calls_need_costs_no_lock() {
-    for watch in [Watch::Asks, Watch::Listens, Watch::Panics] {
+    for watch in [Watch::Polls, Watch::Listens, Watch::Panics] {
         let memory = MemoryBackend::with_clock(Clock::tokio());
         let client = OneConnection::new(&memory, watch).client();
         let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
@@ -118,8 +124,8 @@ async fn a_watch_that_holds_what_the_calls_need_costs_no_lock() {
 async fn a_watch_of_one_lock_costs_no_other_lock() {
     let memory = MemoryBackend::with_clock(Clock::tokio());
     let client = OneConnection::new(&memory, Watch::Listens).client();
-    let guards = ["a", "b", "c"].map(|name| client.lock(name).ttl(TTL));
-    let guards = [guards[0].acquire().await.unwrap(), guards[1].acquire().await.unwrap()];
+    let guards =
+        [client.lock("a").ttl(TTL).acquire().await.unwrap(), client.lock("b").ttl(TTL).acquire().await.unwrap()];
     for _ in 0..100 {
         sleep(TTL / 7).await;
         let start = Instant::now();
@@ -132,7 +138,7 @@ async fn a_watch_of_one_lock_costs_no_other_lock() {
 
 #[tokio::test(start_paused = true)]
 async fn a_waiter_whose_watch_holds_the_connection_gets_the_lock() {
-    for watch in [Watch::Asks, Watch::Listens, Watch::Panics] {
+    for watch in [Watch::Polls, Watch::Listens, Watch::Panics] {
         let memory = MemoryBackend::with_clock(Clock::tokio());
         let elsewhere = LockClient::builder(memory.clone()).clock(Clock::tokio()).on_runtime(Handle::current()).build();
         let guard = elsewhere.lock("a").ttl(TTL).acquire().await.unwrap();
@@ -175,11 +181,11 @@ async fn a_lock_that_is_held_for_a_moment_is_not_watched() {
     assert_eq!(locks.calls(Op::Watch), 1);
 }
 
-/// A call that hangs on a dead connection keeps it from the next one, which would open another.
+/// A request that hangs on a dead connection blocks the next request, which would reconnect.
 #[tokio::test(start_paused = true)]
 async fn an_extension_that_hangs_leaves_time_for_another_one() {
     let memory = MemoryBackend::with_clock(Clock::tokio());
-    let backend = OneConnection::new(&memory, Watch::Asks);
+    let backend = OneConnection::new(&memory, Watch::Polls);
     let hanging = Arc::clone(&backend.hanging);
     let guard = backend.client().lock("a").ttl(TTL).acquire().await.unwrap();
     for _ in 0..10 {
@@ -193,10 +199,10 @@ async fn an_extension_that_hangs_leaves_time_for_another_one() {
 #[tokio::test(start_paused = true)]
 async fn slow_listings_do_not_delay_a_loss_notice() {
     for tenths in 1..45 {
-        let service = lock_core::TestLocks::new();
+        let service = TestLocks::new();
         let client = service.client();
         let guard = client.lock("a").ttl(TTL * 100).await.unwrap();
-        service.hang(lock_core::Op::List);
+        service.hang(Op::List);
         for _ in 0..tenths * 10 {
             tokio::spawn(client.list(""));
             sleep(Duration::from_millis(10)).await;

@@ -16,6 +16,17 @@ const TTL: Duration = Duration::from_secs(30);
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<String>>>);
 
+impl Lines {
+    /// Removes and returns the lines so far.
+    fn drain(&self) -> Vec<String> {
+        std::mem::take(&mut *self.0.lock().unwrap())
+    }
+}
+
+fn event_names(lines: &[String]) -> Vec<&str> {
+    lines.iter().map(|line| line.split(' ').next().unwrap_or_default()).collect()
+}
+
 struct Line(String);
 
 impl Visit for Line {
@@ -54,7 +65,7 @@ async fn a_locks_life_is_told() {
     let _collecting = tracing::subscriber::set_default(lines.clone());
     let locks = TestLocks::new();
     let elsewhere = locks.hold_elsewhere("a").await;
-    lines.0.lock().unwrap().clear();
+    lines.drain();
     let acquire = tokio::spawn({
         let lock = locks.client().lock("a").ttl(TTL);
         async move { lock.acquire().await }
@@ -62,20 +73,22 @@ async fn a_locks_life_is_told() {
     sleep(Duration::from_secs(130)).await;
     elsewhere.release().await.unwrap();
     let guard = acquire.await.unwrap().unwrap();
-    let told = std::mem::take(&mut *lines.0.lock().unwrap());
-    let names: Vec<_> = told.iter().map(|line| line.split(' ').next().unwrap_or_default()).collect();
-    assert_eq!(names, ["lock.waiting", "lock.waiting", "lock.released", "lock.acquired"], "{told:#?}");
-    assert!(told[3].contains("name=a") && told[3].contains(&format!("token={}", guard.token())), "{}", told[3]);
-    assert!(told[3].contains(&guard.owner().to_string()), "{}", told[3]);
+    let logged = lines.drain();
+    let names = event_names(&logged);
+    assert_eq!(names, ["lock.waiting", "lock.waiting", "lock.released", "lock.acquired"], "{logged:#?}");
+    let acquired = logged.last().unwrap();
+    assert!(acquired.contains("name=a") && acquired.contains(&format!("token={}", guard.token())), "{acquired}");
+    assert!(acquired.contains(&guard.owner().to_string()), "{acquired}");
 
     locks.hang(Op::Extend);
     guard.lost().await;
     sleep(TTL).await;
-    let mut told = std::mem::take(&mut *lines.0.lock().unwrap());
-    told.retain(|line| !line.starts_with("lock.extension_failed "));
-    let names: Vec<_> = told.iter().map(|line| line.split(' ').next().unwrap_or_default()).collect();
-    assert_eq!(names[..2], ["lock.at_risk", "lock.lost"], "{told:#?}");
-    assert!(told[1].contains("reason=the lease expired"), "{}", told[1]);
+    let mut logged = lines.drain();
+    logged.retain(|line| !line.starts_with("lock.extension_failed "));
+    let names = event_names(&logged);
+    assert_eq!(names[..2], ["lock.at_risk", "lock.lost"], "{logged:#?}");
+    let lost = &logged[1];
+    assert!(lost.contains("reason=the lease expired"), "{lost}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -84,21 +97,20 @@ async fn a_lock_that_was_not_acquired_is_told_with_the_reason() {
     let _collecting = tracing::subscriber::set_default(lines.clone());
     let locks = TestLocks::new();
     let _elsewhere = locks.hold_elsewhere("a").await;
-    let told = || std::mem::take(&mut *lines.0.lock().unwrap());
-    told();
+    lines.drain();
     locks.client().lock("a").wait(TTL).acquire().await.unwrap_err();
-    let waited = told();
+    let waited = lines.drain();
     assert!(waited[0].starts_with("lock.not_acquired "), "{waited:#?}");
     assert!(waited[0].contains(" name=a ") && waited[0].ends_with("another client holds it"), "{waited:#?}");
     locks.fail_next(Op::TryAcquire, ErrorKind::Denied);
     locks.client().lock("b").acquire().await.unwrap_err();
-    let refused = told();
+    let refused = lines.drain();
     assert!(refused[0].starts_with("lock.not_acquired ") && refused[0].contains(" name=b "), "{refused:#?}");
-    // Somebody else has it: that is an answer. And who goes away is not told.
+    // Neither a contended single attempt nor a cancelled wait is logged.
     assert!(locks.client().lock("a").try_acquire().await.unwrap().is_none());
     tokio::time::timeout(TTL, locks.client().lock("a").acquire()).await.unwrap_err();
     sleep(TTL).await;
-    assert_eq!(told(), [""; 0]);
+    assert_eq!(lines.drain(), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -109,7 +121,7 @@ async fn shedding_is_logged_with_its_cause_and_rate_limited() {
     let locks = service.client();
     service.hang(Op::TryAcquire);
     join_all((0..1000).map(|number| locks.lock(number.to_string()).wait(TTL / 10).acquire())).await;
-    let mut lines = lines.0.lock().unwrap();
+    let mut lines = lines.drain();
     lines.retain(|line| line.starts_with("lock.shed "));
     assert_eq!(lines.len(), 3, "{lines:#?}");
     assert!(lines[0].contains("no response from the service; the request was not sent"), "{lines:#?}");

@@ -23,16 +23,22 @@ async fn assert_fires(expected: &[&str], minutes: u32, scenario: impl AsyncFnOnc
     let mut series = BTreeMap::<String, String>::new();
     let scraper = async {
         for _ in 0..=minutes * 4 {
-            for (name, value) in Scrape::parse(&recorder.handle().render()).0 {
+            let Scrape(samples) = Scrape::parse(&recorder.handle().render());
+            for (name, value) in samples {
                 *series.entry(name).or_default() += &format!("{value} ");
             }
             sleep(SCRAPE_INTERVAL).await;
         }
     };
+    // The scrapes continue after the scenario has ended.
+    let run_scenario = async {
+        scenario(service, locks).await;
+        std::future::pending().await
+    };
     tokio::select! {
         biased;
         () = scraper => {}
-        () = async { scenario(service, locks).await; std::future::pending().await } => {}
+        () = run_scenario => {}
     }
 
     let fired = format!("group by (alertname) (max_over_time(ALERTS{{alertstate='firing'}}[{minutes}m]))");

@@ -32,7 +32,8 @@ async fn every_series_starts_at_zero_and_is_documented() {
     for name in names {
         let row = page.lines().find(|line| line.starts_with(&format!("| `{name}` |"))).expect(name);
         for series in text.lines().filter(|line| line.starts_with(&format!("{name}{{")) && !line.contains("quantile")) {
-            assert!(row.contains(&format!("`{}`", series.split('"').nth(1).unwrap())), "{series}");
+            let first_label_value = series.split('"').nth(1).unwrap();
+            assert!(row.contains(&format!("`{first_label_value}`")), "{series}");
         }
     }
     assert!(scrape(&recorder).0.values().all(|value| *value == 0.0), "{text}");
@@ -148,7 +149,8 @@ async fn lock_names_are_labels_only_on_request() {
         let _recording = set_default_local_recorder(&recorder);
         let service = TestLocks::new();
         let builder = LockClient::builder(service.clone()).clock(service.clock().clone()).on_runtime(Handle::current());
-        let locks = if enabled { builder.lock_name_labels(true) } else { builder }.build();
+        let builder = if enabled { builder.lock_name_labels(true) } else { builder };
+        let locks = builder.build();
         let _first = locks.lock("first").await.unwrap();
         sleep(SECOND * 10).await;
         let _second = locks.lock("second").await.unwrap();

@@ -28,11 +28,14 @@ async fn a_permit_counts_as_one_lock_under_the_semaphores_name() {
         ["acquired", "contended", "timeout"].map(|label| get("lock_acquisitions_total", label)),
         [2.0, 1.0, 1.0]
     );
-    assert_eq!([get("lock_acquisitions_total", "gpu"), get("lock_releases_total", "")], [4.0, 0.0]);
-    assert_eq!([get("lock_held", ""), get("lock_permits_held", "gpu")], [2.0, 2.0]);
+    assert_eq!(get("lock_acquisitions_total", "gpu"), 4.0);
+    assert_eq!(get("lock_releases_total", ""), 0.0);
+    assert_eq!(get("lock_held", ""), 2.0);
+    assert_eq!(get("lock_permits_held", "gpu"), 2.0);
     service.evict_permit("gpu", 0).await;
     sleep(SECOND).await;
-    assert_eq!([get("lock_losses_total", "gone"), get("lock_permits_held", "gpu")], [1.0, 1.0]);
+    assert_eq!(get("lock_losses_total", "gone"), 1.0);
+    assert_eq!(get("lock_permits_held", "gpu"), 1.0);
     drop(permits);
     assert_eq!(get("lock_permits_held", ""), 0.0);
     assert!(!recorder.handle().render().contains("gpu/"));
@@ -52,9 +55,11 @@ async fn a_set_counts_once_and_each_of_its_locks_has_its_outcome() {
     let _set = all(["a", "b"]).await.unwrap();
 
     for outcome in ["acquired", "contended", "cancelled"] {
-        assert_eq!([get("lock_set_acquisitions_total", outcome), get("lock_acquisitions_total", outcome)], [1.0, 2.0]);
+        assert_eq!(get("lock_set_acquisitions_total", outcome), 1.0);
+        assert_eq!(get("lock_acquisitions_total", outcome), 2.0);
     }
-    assert_eq!([get("lock_held", ""), get("lock_releases_total", "")], [2.0, 0.0]);
+    assert_eq!(get("lock_held", ""), 2.0);
+    assert_eq!(get("lock_releases_total", ""), 0.0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -89,12 +94,16 @@ async fn skipped_periods_are_counted_by_reason() {
     let lock = service.client().lock("job").wait(Duration::ZERO);
     let run = async |seconds| lock.run_once_per(SECOND * seconds, async |_| ()).await.unwrap();
     sleep(SECOND * 60).await;
-    assert_eq!((run(60).await, skips()), (Some(()), [0.0, 0.0, 0.0]));
-    assert_eq!((run(60).await, skips()), (None, [1.0, 0.0, 0.0]));
-    assert_eq!((run(3600).await, skips()), (None, [1.0, 1.0, 0.0]));
+    assert_eq!(run(60).await, Some(()));
+    assert_eq!(skips(), [0.0, 0.0, 0.0]);
+    assert_eq!(run(60).await, None);
+    assert_eq!(skips(), [1.0, 0.0, 0.0]);
+    assert_eq!(run(3600).await, None);
+    assert_eq!(skips(), [1.0, 1.0, 0.0]);
     sleep(SECOND * 60).await;
     let _other = service.hold_elsewhere("job").await;
-    assert_eq!((run(60).await, skips()), (None, [1.0, 1.0, 1.0]));
+    assert_eq!(run(60).await, None);
+    assert_eq!(skips(), [1.0, 1.0, 1.0]);
 }
 
 #[tokio::test(start_paused = true)]

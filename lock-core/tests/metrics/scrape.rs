@@ -1,6 +1,7 @@
 //! Reads the Prometheus text format.
 use std::collections::BTreeMap;
 
+/// The value of each series, by its name with labels.
 #[derive(Debug, Default)]
 pub(crate) struct Scrape(pub(crate) BTreeMap<String, f64>);
 

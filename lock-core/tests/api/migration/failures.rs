@@ -2,24 +2,26 @@
 use lock_core::{Backend, ErrorKind, Op, TestLocks};
 use tokio::time::sleep;
 
-use super::services::{SECOND, Services, TTL, name, token};
+use super::services::{SECOND, Services, Side, TTL, name, token};
 
 const REQUESTS: [Op; 5] = [Op::TryAcquire, Op::Extend, Op::Release, Op::ReadWatermark, Op::RaiseWatermark];
 
-fn faulty(services: &Services, side: usize) -> &TestLocks {
-    [&services.old, &services.new][side]
+fn hang_requests(service: &TestLocks) {
+    for op in REQUESTS {
+        service.hang(op);
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_acquire_during_an_outage_is_unavailable_and_leaves_no_lock() {
-    for side in [0, 1] {
+    for side in Side::BOTH {
         for op in [Op::TryAcquire, Op::ReadWatermark, Op::Extend] {
             let services = Services::new().await;
-            faulty(&services, side).hang(op);
+            services.side(side).hang(op);
             let error = services.both().lock("a").wait(20 * SECOND).await.unwrap_err();
-            assert_eq!(error.kind(), ErrorKind::Unavailable, "{side} {op:?}");
+            assert_eq!(error.kind(), ErrorKind::Unavailable, "{side:?} {op:?}");
             sleep(6 * SECOND).await;
-            assert_eq!(services.held().await, [false; 2], "{side} {op:?}");
+            assert_eq!(services.held().await, [false; 2], "{side:?} {op:?}");
         }
     }
 }
@@ -27,7 +29,7 @@ async fn an_acquire_during_an_outage_is_unavailable_and_leaves_no_lock() {
 #[tokio::test(start_paused = true)]
 async fn a_waiter_does_not_keep_the_old_lock_while_the_new_service_is_down() {
     let services = Services::new().await;
-    REQUESTS.into_iter().for_each(|op| services.new.hang(op));
+    hang_requests(&services.new);
     let waiter = tokio::spawn(services.both().lock("a").acquire());
     sleep(SECOND).await;
     services.old_only(0).lock("a").wait(6 * SECOND).run(async |_| ()).await.unwrap();
@@ -46,12 +48,12 @@ async fn a_rejection_by_the_new_service_releases_the_old_lock_and_names_the_serv
 
 #[tokio::test(start_paused = true)]
 async fn in_an_outage_the_reachable_grant_is_released_and_the_other_expires() {
-    for side in [0, 1] {
+    for side in Side::BOTH {
         let services = Services::new().await;
         let holder = services.both().lock("a").await.unwrap();
-        REQUESTS.into_iter().for_each(|op| faulty(&services, side).hang(op));
+        hang_requests(services.side(side));
         assert_eq!(holder.release().await.unwrap_err().kind(), ErrorKind::Unavailable);
-        assert_eq!(services.held().await, [side == 0, side == 1]);
+        assert_eq!(services.held().await, [side == Side::Old, side == Side::New]);
         sleep(TTL).await;
         assert_eq!(services.held().await, [false; 2]);
     }
@@ -59,10 +61,10 @@ async fn in_an_outage_the_reachable_grant_is_released_and_the_other_expires() {
 
 #[tokio::test(start_paused = true)]
 async fn losing_either_lock_ends_the_lease_and_releases_the_other() {
-    for side in [0, 1] {
+    for side in Side::BOTH {
         let services = Services::new().await;
         let holder = services.both().lock("a").await.unwrap();
-        faulty(&services, side).force_release(&name("a"), None).await.unwrap();
+        services.side(side).force_release(&name("a"), None).await.unwrap();
         sleep(SECOND).await;
         assert!(!holder.is_held());
         assert_eq!(services.held().await, [false; 2]);
@@ -85,12 +87,12 @@ async fn a_waiter_that_loses_the_old_lock_does_not_deadlock_with_the_next() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lock_that_is_lost_before_its_confirmation_is_not_granted() {
-    for side in [0, 1] {
+    for side in Side::BOTH {
         let services = Services::new().await;
         services.new.delay_next(Op::ReadWatermark, SECOND);
         let attempt = tokio::spawn(services.both().lock("a").try_acquire());
         sleep(SECOND / 2).await;
-        faulty(&services, side).force_release(&name("a"), None).await.unwrap();
+        services.side(side).force_release(&name("a"), None).await.unwrap();
         assert_eq!(attempt.await.unwrap().unwrap_err().kind(), ErrorKind::Unavailable);
     }
 }
@@ -111,8 +113,8 @@ async fn each_acquire_restores_a_lost_copy_of_the_record() {
     let services = Services::new().await;
     services.switch().await;
     let mut last = token(&services.both()).await;
-    for side in [0, 1, 0] {
-        faulty(&services, side).clear_watermark(services.operator().record_name()).await.unwrap();
+    for side in [Side::Old, Side::New, Side::Old] {
+        services.side(side).clear_watermark(services.operator().record_name()).await.unwrap();
         let next = token(&services.both()).await;
         assert!(next > last, "{next} after {last}");
         last = next;
@@ -131,7 +133,7 @@ async fn an_interrupted_switch_is_completed_with_its_own_offset() {
 #[tokio::test(start_paused = true)]
 async fn a_client_that_closes_while_the_new_service_hangs_releases_the_old_lock() {
     let services = Services::new().await;
-    REQUESTS.into_iter().for_each(|op| services.new.hang(op));
+    hang_requests(&services.new);
     let locks = services.both();
     let waiter = tokio::spawn(locks.lock("a").acquire());
     sleep(SECOND / 10).await;
@@ -144,7 +146,7 @@ async fn a_client_that_closes_while_the_new_service_hangs_releases_the_old_lock(
 #[tokio::test(start_paused = true)]
 async fn a_waiter_retries_only_one_release_during_an_outage() {
     let services = Services::new().await;
-    REQUESTS.into_iter().for_each(|op| services.new.hang(op));
+    hang_requests(&services.new);
     let waiter = tokio::spawn(services.both().lock("a").ttl(TTL * 10).acquire());
     sleep(TTL * 5).await;
     let before = services.old.calls(Op::Release);

@@ -4,13 +4,14 @@ use std::time::Duration;
 use lock_core::{Backend, FencingToken, Leader, LockGuard, Op, Release};
 use tokio::time::{sleep, timeout};
 
-use super::services::{SECOND, Services, name, token};
+use super::services::{COPY_WATERMARKS, SECOND, Services, Side, name, token};
 
-/// Switches forth and back until the migration has been switched this often, and returns the last offset.
+/// Performs the switches with these numbers, and returns the last offset. Even numbers switch forward, odd ones back.
 async fn switch(services: &Services, switches: std::ops::Range<u32>) -> u64 {
     let mut offset = 0;
     for switch in switches {
-        offset = services.operator().switch(switch % 2 == 1, false).await.unwrap().token_offset;
+        let is_back = switch % 2 == 1;
+        offset = services.operator().switch(is_back, COPY_WATERMARKS).await.unwrap().token_offset;
     }
     offset
 }
@@ -18,7 +19,7 @@ async fn switch(services: &Services, switches: std::ops::Range<u32>) -> u64 {
 async fn assert_shown(services: &Services, holder: &LockGuard) -> Option<FencingToken> {
     let both = services.both();
     assert!(both.lock("a").try_acquire().await.unwrap().is_none());
-    let [shown] = &both.lock("a").holders().await.unwrap()[..] else { panic!("there is not one holder") };
+    let [shown] = &both.lock("a").holders().await.unwrap()[..] else { panic!("expected exactly one holder") };
     let listed = both.list("").await.unwrap();
     for found in [shown, &both.lock("a").inspect().await.unwrap().unwrap(), &listed[0]] {
         assert_eq!((&found.owner, found.token), (&holder.owner().to_string(), shown.token));
@@ -33,12 +34,14 @@ async fn assert_released(services: &Services, token: FencingToken) {
 
 #[tokio::test(start_paused = true)]
 async fn a_holder_is_released_by_its_own_token_and_by_the_shown_one_in_every_later_phase() {
+    // The number of switches before the acquire, and before the release.
     for (acquired, now) in [(0, 0), (0, 1), (0, 2), (1, 1), (1, 2), (2, 2)] {
         for (is_migrating, uses_own_token) in [(true, true), (true, false), (false, true)] {
             let services = Services::new().await;
             let offset = switch(&services, 0..acquired).await;
             let single = if acquired == 1 { services.new_only(offset) } else { services.old_only(offset) };
-            let holder = if is_migrating { services.both() } else { single }.lock("a").await.unwrap();
+            let client = if is_migrating { services.both() } else { single };
+            let holder = client.lock("a").await.unwrap();
             switch(&services, acquired..now).await;
             let shown = assert_shown(&services, &holder).await;
             assert_released(&services, if uses_own_token { holder.token() } else { shown.unwrap() }).await;
@@ -60,7 +63,9 @@ async fn no_token_of_an_earlier_holder_releases_the_current_one() {
             for _ in 0..10 {
                 earlier.push(token(&services.both()).await);
             }
-            switch(&services, switches..(switches + 1).min(2)).await;
+            if switches < 2 {
+                switch(&services, switches..switches + 1).await;
+            }
         }
         for holder in [services.both(), services.new_only(0)] {
             let holder = holder.lock("a").await.unwrap();
@@ -74,16 +79,19 @@ async fn no_token_of_an_earlier_holder_releases_the_current_one() {
 
 #[tokio::test(start_paused = true)]
 async fn a_grant_that_remains_on_one_service_is_shown() {
-    for (switches, side) in [(0, 0), (0, 1), (1, 0), (1, 1), (2, 0), (2, 1)] {
-        let services = Services::new().await;
-        switch(&services, 0..switches).await;
-        // The holder does not notice the loss, as if it had crashed.
-        [&services.old, &services.new].iter().for_each(|service| service.hang(Op::Watch));
-        let holder = services.both().lock("a").auto_extend(false).await.unwrap();
-        [&services.old, &services.new][side].force_release(&name("a"), None).await.unwrap();
-        assert_shown(&services, &holder).await;
-        assert_eq!(services.both().lock("a").force_release(None).await.unwrap(), Release::Released);
-        assert_eq!(services.held().await, [false; 2]);
+    for switches in 0..3 {
+        for side in Side::BOTH {
+            let services = Services::new().await;
+            switch(&services, 0..switches).await;
+            // The holder does not notice the loss, as if it had crashed.
+            services.old.hang(Op::Watch);
+            services.new.hang(Op::Watch);
+            let holder = services.both().lock("a").auto_extend(false).await.unwrap();
+            services.side(side).force_release(&name("a"), None).await.unwrap();
+            assert_shown(&services, &holder).await;
+            assert_eq!(services.both().lock("a").force_release(None).await.unwrap(), Release::Released);
+            assert_eq!(services.held().await, [false; 2]);
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use lock_core::unstable::quick_preflight;
 use lock_core::{Backend, Claim, ErrorKind, Finding, Level, LockClient, Op};
 use tokio::time::sleep;
 
-use super::services::{SECOND, Services, TTL, name, token};
+use super::services::{BACK, COPY_WATERMARKS, FORWARD, SECOND, Services, Side, TTL, name, token};
 
 fn warnings(findings: impl IntoIterator<Item = Finding>) -> Vec<String> {
     findings.into_iter().filter(|finding| finding.level == Level::Warning).map(|finding| finding.found).collect()
@@ -48,7 +48,7 @@ async fn a_switch_that_only_one_service_records_is_reported_and_discarded() {
         let both = services.both();
         let status = Vec::from_iter(operator.status().await.unwrap().warning);
         for findings in [status, both.preflight().await.unwrap(), quick_preflight(&both).await.unwrap()] {
-            let [warning] = &warnings(findings)[..] else { panic!("there is not one warning") };
+            let [warning] = &warnings(findings)[..] else { panic!("expected exactly one warning") };
             assert!(warning.starts_with(&format!("only the {role} service records the phase switched")), "{warning}");
         }
         assert!(operator.discard(operator.record_name()).await.unwrap());
@@ -67,7 +67,7 @@ async fn a_switch_does_not_adopt_an_offset_that_has_become_too_low() {
     let services = Services::new().await;
     let operator = services.operator();
     services.old.raise_watermark(operator.record_name(), 11_700).await.unwrap();
-    assert_eq!(operator.switch(false, false).await.unwrap_err().kind(), ErrorKind::InvalidConfig);
+    assert_eq!(operator.switch(FORWARD, COPY_WATERMARKS).await.unwrap_err().kind(), ErrorKind::InvalidConfig);
     assert!(operator.discard(operator.record_name()).await.unwrap());
 }
 
@@ -75,21 +75,25 @@ async fn a_switch_does_not_adopt_an_offset_that_has_become_too_low() {
 async fn only_the_configuration_from_the_last_switch_passes_the_check() {
     let services = Services::new().await;
     let mut offsets = vec![0];
-    let [a, b] = [services.old_only(0), services.new_only(0)];
+    let a = services.old_only(0);
+    let b = services.new_only(0);
+    // Switches the migration that began at `offsets[from]`. Afterwards, only the service `expected` with the newest
+    // offset may pass the check.
     let mut switch = async |services: &Services, kinds, from: usize, is_back, expected: &str| {
         let migration = Migration::new(services.builders(), kinds, offsets[from]).unwrap();
-        offsets.push(migration.switch(is_back, false).await.unwrap().token_offset);
+        offsets.push(migration.switch(is_back, COPY_WATERMARKS).await.unwrap().token_offset);
         for (locks, kind) in [(&a, "a"), (&b, "b")] {
             for offset in &offsets {
                 let is_right = kind == expected && Some(offset) == offsets.last();
-                assert_eq!(warnings(check_history(locks, kind, *offset).await).is_empty(), is_right, "{kind} {offset}");
+                let passes = warnings(check_history(locks, kind, *offset).await).is_empty();
+                assert_eq!(passes, is_right, "{kind} {offset}");
             }
         }
     };
-    switch(&services, "a-b", 0, false, "b").await;
-    switch(&services, "a-b", 0, true, "a").await;
-    switch(&services, "a-b", 2, false, "b").await;
-    switch(&services.swapped(), "b-a", 3, false, "a").await;
+    switch(&services, "a-b", 0, FORWARD, "b").await;
+    switch(&services, "a-b", 0, BACK, "a").await;
+    switch(&services, "a-b", 2, FORWARD, "b").await;
+    switch(&services.swapped(), "b-a", 3, FORWARD, "a").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,16 +104,16 @@ async fn swapped_urls_are_reported_and_the_next_migration_is_not() {
             warnings(Migration::new(services.builders(), kinds, offset).unwrap().check_history().await.into_vec())
         };
         let migration = Migration::new(services.builders(), forth, 0).unwrap();
-        let offset = migration.switch(false, false).await.unwrap().token_offset;
+        let offset = migration.switch(FORWARD, COPY_WATERMARKS).await.unwrap().token_offset;
         assert_eq!(check(&services, forth, 0).await, [""; 0]);
         assert!(check(&services.swapped(), back, offset).await[0].contains("swapped"));
 
         let onward = Services::new().await.with_old(&services.swapped());
         assert_eq!(check(&onward, back, offset).await, [""; 0]);
         assert!(check(&onward, back, 1).await[0].contains("token_offset 1"));
-        let offset = migration.switch(true, false).await.unwrap().token_offset;
+        let offset = migration.switch(BACK, COPY_WATERMARKS).await.unwrap().token_offset;
         assert_eq!(check(&services, forth, offset).await, [""; 0]);
-        Migration::new(services.builders(), forth, offset).unwrap().switch(false, false).await.unwrap();
+        Migration::new(services.builders(), forth, offset).unwrap().switch(FORWARD, COPY_WATERMARKS).await.unwrap();
         assert_eq!(check(&services, forth, offset).await, [""; 0]);
         assert!(check(&services, forth, 0).await[0].ends_with("has replaced this one"));
     }
@@ -138,7 +142,8 @@ async fn one_service_under_two_names_is_refused_by_every_check() {
         guards.push(services.old_only(0).lock(format!("trial of {number:032x}")).await.unwrap());
     }
     let refusals = quick_preflight(&services.both()).await.unwrap().into_iter().filter_map(Finding::into_error);
-    let errors = Vec::from_iter(refusals.chain(services.operator().switch(false, false).await.err()));
+    let mut errors = Vec::from_iter(refusals);
+    errors.extend(services.operator().switch(FORWARD, COPY_WATERMARKS).await.err());
     assert_eq!(errors.iter().filter(|error| error.to_string().contains("name the same service")).count(), 2);
     assert_eq!(services.old.list_watermarks(None).await.unwrap().items, []);
     assert!(services.old.inspect(&name(&format!("trial of {:032x}", 0))).await.unwrap().is_none());
@@ -155,11 +160,11 @@ async fn a_timeout_names_the_unresponsive_service() {
         |locks| Box::pin(async move { locks.list("").await.map(drop) }),
         |locks| Box::pin(async move { quick_preflight(&locks).await.map(drop) }),
     ];
-    for (side, role) in ["old", "new"].into_iter().enumerate() {
+    for (side, role) in [(Side::Old, "old"), (Side::New, "new")] {
         for call in calls {
             let services = Services::new().await;
             for op in [Op::TryAcquire, Op::Inspect, Op::List, Op::ReadWatermark] {
-                [&services.old, &services.new][side].hang(op);
+                services.side(side).hang(op);
             }
             let error = call(services.both()).await.unwrap_err().to_string();
             assert!(error.contains(&format!("no response from the {role} service")), "{error}");

@@ -11,6 +11,23 @@ pub(crate) const SECOND: Duration = Duration::from_secs(1);
 /// The old service's tokens start here, as those of Redis do.
 const OLD_TOKENS: u64 = 1_800_000_000_000_000;
 
+/// One of the two services.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Side {
+    Old,
+    New,
+}
+
+impl Side {
+    pub(crate) const BOTH: [Self; 2] = [Self::Old, Self::New];
+}
+
+// The values of the two arguments of `Migration::switch`.
+pub(crate) const FORWARD: bool = false;
+pub(crate) const BACK: bool = true;
+pub(crate) const COPY_WATERMARKS: bool = false;
+pub(crate) const SKIP_COPY: bool = true;
+
 pub(crate) struct Services {
     pub(crate) old: TestLocks,
     pub(crate) new: TestLocks,
@@ -37,6 +54,13 @@ impl Services {
         Self { old: self.new.clone(), new: self.old.clone(), clock: self.clock.clone() }
     }
 
+    pub(crate) fn side(&self, side: Side) -> &TestLocks {
+        match side {
+            Side::Old => &self.old,
+            Side::New => &self.new,
+        }
+    }
+
     pub(crate) fn builders(&self) -> [LockClientBuilder; 2] {
         [&self.old, &self.new]
             .map(|locks| LockClient::builder(locks.clone()).clock(self.clock.clone()).on_runtime(Handle::current()))
@@ -52,6 +76,7 @@ impl Services {
         new.token_offset(token_offset).build()
     }
 
+    /// Returns a migrating client, which uses both services.
     pub(crate) fn both(&self) -> LockClient {
         Migration::builder(self.builders(), "memory", 0).unwrap().build()
     }
@@ -61,7 +86,7 @@ impl Services {
     }
 
     pub(crate) async fn switch(&self) -> MigrationStatus {
-        self.operator().switch(false, false).await.unwrap()
+        self.operator().switch(FORWARD, COPY_WATERMARKS).await.unwrap()
     }
 
     /// Returns the activity, the service's index and the lock of each outsider.

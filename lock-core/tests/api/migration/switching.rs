@@ -4,7 +4,7 @@ use std::time::Duration;
 use lock_core::unstable::migration::Phase;
 use lock_core::{Backend, ErrorKind, LockClient, Op, Release};
 
-use super::services::{SECOND, Services, name, token};
+use super::services::{BACK, COPY_WATERMARKS, FORWARD, SECOND, SKIP_COPY, Services, name, token};
 
 async fn check_exclusion(one: &LockClient, other: &LockClient) {
     for (holder, contender) in [(one, other), (other, one)] {
@@ -36,7 +36,7 @@ async fn locks_and_semaphores_hold_between_the_clients_of_adjacent_steps() {
     check_exclusion(&services.old_only(0), &services.both()).await;
     let forward = services.switch().await;
     check_exclusion(&services.both(), &services.new_only(forward.token_offset)).await;
-    let back = services.operator().switch(true, false).await.unwrap();
+    let back = services.operator().switch(BACK, COPY_WATERMARKS).await.unwrap();
     check_exclusion(&services.both(), &services.old_only(back.token_offset)).await;
 }
 
@@ -45,13 +45,13 @@ async fn tokens_increase_through_switches_in_both_directions() {
     let services = Services::new().await;
     let both = services.both();
     let mut tokens = vec![token(&services.old_only(0)).await, token(&both).await];
-    for is_back in [false, true, false, true] {
-        let status = services.operator().switch(is_back, false).await.unwrap();
+    for is_back in [FORWARD, BACK, FORWARD, BACK] {
+        let status = services.operator().switch(is_back, COPY_WATERMARKS).await.unwrap();
         assert_eq!(status.phase, if is_back { Phase::SwitchedBack } else { Phase::Switched });
         let offset = status.token_offset;
         let single = if is_back { services.old_only(offset) } else { services.new_only(offset) };
         tokens.extend([token(&both).await, token(&single).await, token(&both).await]);
-        assert_eq!(services.operator().switch(is_back, false).await.unwrap().token_offset, offset);
+        assert_eq!(services.operator().switch(is_back, COPY_WATERMARKS).await.unwrap().token_offset, offset);
     }
     assert!(tokens.is_sorted_by(|earlier, later| earlier < later), "{tokens:?}");
 }
@@ -75,15 +75,17 @@ async fn a_job_runs_once_per_period_through_the_move() {
     let runs = async |locks: LockClient, job: &str| {
         locks.lock(job).run_once_per(Duration::from_secs(86_400), async |_| ()).await.unwrap().is_some()
     };
-    assert!(runs(services.old_only(0), "early").await && runs(services.old_only(0), "idle").await);
+    assert!(runs(services.old_only(0), "early").await);
+    assert!(runs(services.old_only(0), "idle").await);
     assert!(!runs(services.both(), "early").await);
-    assert!(runs(services.both(), "during").await && !runs(services.old_only(0), "during").await);
+    assert!(runs(services.both(), "during").await);
+    assert!(!runs(services.old_only(0), "during").await);
     let offset = services.switch().await.token_offset;
     for job in ["early", "idle", "during"] {
         assert!(!runs(services.new_only(offset), job).await, "{job}");
     }
     assert!(runs(services.new_only(offset), "late").await);
-    let offset = services.operator().switch(true, false).await.unwrap().token_offset;
+    let offset = services.operator().switch(BACK, COPY_WATERMARKS).await.unwrap().token_offset;
     assert!(!runs(services.old_only(offset), "late").await);
 }
 
@@ -91,10 +93,10 @@ async fn a_job_runs_once_per_period_through_the_move() {
 async fn a_failed_copy_of_the_watermarks_does_not_switch() {
     let services = Services::new().await;
     services.old.fail_next(Op::List, ErrorKind::Unsupported);
-    assert_eq!(services.operator().switch(false, false).await.unwrap_err().kind(), ErrorKind::Unsupported);
+    assert_eq!(services.operator().switch(FORWARD, COPY_WATERMARKS).await.unwrap_err().kind(), ErrorKind::Unsupported);
     assert_eq!(services.operator().status().await.unwrap().phase, Phase::NotSwitched);
     services.old.fail_next(Op::List, ErrorKind::Unsupported);
-    assert_eq!(services.operator().switch(false, true).await.unwrap().phase, Phase::Switched);
+    assert_eq!(services.operator().switch(FORWARD, SKIP_COPY).await.unwrap().phase, Phase::Switched);
 }
 
 #[tokio::test(start_paused = true)]

@@ -42,7 +42,7 @@ async fn it_only_probes_a_service_that_refuses_connections_and_then_recovers() {
         let service = Service::new();
         let orders = Orders::start(vec![service.client()], "orders", STEADY, caller);
         sleep(SECOND * 2).await;
-        service.state().fault = Some((Fault::Refusal, ""));
+        service.state().fault = Some(Fault::Refusal);
         sleep(SECOND * 10).await;
         service.state().requests = 0;
         for error in orders.during(50).await.errors {
@@ -92,11 +92,11 @@ async fn clients_that_overload_a_service_together_keep_short_leases() {
 async fn a_long_outage_does_not_accumulate_releases_that_never_expire() {
     let service = Service::new();
     service.state().ttl_per = TtlPer::Session;
-    service.state().fault = Some((Fault::Silence, ""));
+    service.state().fault = Some(Fault::Silence);
     let orders = Orders::start(vec![service.client()], "orders", 10, Caller::Waits);
     sleep(SECOND * 300).await;
     let tasks = || Handle::current().metrics().num_alive_tasks();
-    // Each of 100 waiting orders has two.
+    // Each of 100 waiting orders has two tasks.
     assert!(tasks() < 200 + 400, "{}", tasks());
     service.state().fault = None;
     sleep(SECOND * 10).await;
@@ -109,16 +109,17 @@ async fn a_failed_shard_gets_few_retries_and_does_not_stop_the_others() {
     for (fault, healthy_rate) in [(Fault::Silence, 50), (Fault::Silence, 1), (Fault::Refusal, 50), (Fault::Refusal, 1)]
     {
         let service = Service::new();
-        // Frequent responses need no declaration.
+        // If the healthy shard responds often, the backend need not declare that it is sharded.
         service.state().is_sharded = healthy_rate == 1;
         let client = service.client();
         let _failing = Orders::start(vec![client.clone()], "failed", 100, Caller::Waits);
         let healthy = Orders::start(vec![client], "healthy", healthy_rate, Caller::Waits);
         sleep(SECOND).await;
-        service.state().fault = Some((fault, "failed"));
+        service.state().fault = Some(fault);
+        service.state().faulty_prefix = "failed";
         let results = healthy.during(30).await;
         assert!(results.errors.is_empty() && results.served >= healthy_rate * 29, "{fault:?}: {}", results.served);
-        // As many as without the fault.
+        // No more requests than without the fault.
         let requests = service.state().requests;
         assert!(requests <= 31 * 2 * (100 + healthy_rate), "{fault:?}: {requests}");
     }
@@ -192,7 +193,7 @@ async fn a_new_client_serves_a_burst_with_a_short_wait() {
 #[tokio::test(start_paused = true)]
 async fn single_attempts_fail_with_the_next_probe() {
     let service = Service::new();
-    service.state().fault = Some((Fault::Refusal, ""));
+    service.state().fault = Some(Fault::Refusal);
     let client = service.client();
     let _orders = Orders::start(vec![client.clone()], "orders", CAPACITY, Caller::TriesOnce);
     sleep(SECOND * 2).await;
@@ -230,7 +231,8 @@ async fn a_short_lease_does_not_throttle_a_distant_client() {
 async fn an_old_error_does_not_delay_a_burst() {
     let service = Service::new();
     service.state().time_per_request = Duration::ZERO;
-    service.state().fault = Some((Fault::Refusal, "failed"));
+    service.state().fault = Some(Fault::Refusal);
+    service.state().faulty_prefix = "failed";
     let client = service.client();
     client.lock("failed").try_acquire().await.unwrap_err();
     sleep(SECOND * 2).await;
@@ -244,12 +246,8 @@ async fn a_hand_off_and_a_set_wait_for_the_backlog_only_once() {
     sleep(SECOND * 20).await;
     let hand_offs = try_join_all((0..4).map(|_| client.lock("busy").run(async |_| {})));
     timeout(SECOND * 15, hand_offs).await.unwrap().unwrap();
-    drop(
-        timeout(SECOND * 15, client.all(["a", "b", "c"].map(|name| client.lock(name))).acquire())
-            .await
-            .unwrap()
-            .unwrap(),
-    );
+    let set = client.all(["a", "b", "c"].map(|name| client.lock(name)));
+    drop(timeout(SECOND * 15, set.acquire()).await.unwrap().unwrap());
 }
 
 #[tokio::test(start_paused = true)]
@@ -257,12 +255,12 @@ async fn the_release_of_a_grant_overtakes_other_retries() {
     let service = Service::new();
     let client = service.client();
     let guards = hold(&client, 1, SECOND * 30).await;
-    service.state().fault = Some((Fault::Refusal, ""));
+    service.state().fault = Some(Fault::Refusal);
     let _waiters = JoinSet::from_iter((0..200).map(|number| client.lock(format!("failed/{number}")).acquire()));
     sleep(SECOND * 3).await;
     drop(guards);
     sleep(SECOND / 100).await;
-    service.state().fault = Some((Fault::Refusal, "failed"));
+    service.state().faulty_prefix = "failed";
     sleep(SECOND / 5).await;
     assert!(client.lock("held/0").inspect().await.unwrap().is_none());
 }

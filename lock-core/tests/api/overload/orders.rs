@@ -24,7 +24,10 @@ impl Caller {
         match self {
             Self::Waits => lock.wait(SECOND * 10).await.map(Some),
             Self::TriesOnce => lock.try_acquire().await,
-            Self::Cancels => timeout(SECOND * 10, lock).await.ok().transpose(),
+            Self::Cancels => match timeout(SECOND * 10, lock).await {
+                Ok(acquired) => acquired.map(Some),
+                Err(_elapsed) => Ok(None),
+            },
         }
     }
 }
@@ -35,14 +38,14 @@ pub(super) struct Results {
     pub(super) errors: Vec<Error>,
 }
 
-/// They arrive until this is dropped.
+/// A stream of orders, which arrive until this is dropped.
 pub(super) struct Orders {
     results: Arc<Mutex<Results>>,
     _arrivals: JoinSet<()>,
 }
 
 impl Orders {
-    /// The `clients` take turns.
+    /// Starts `rate` orders per second, which use the `clients` in turn.
     pub(super) fn start(clients: Vec<LockClient>, prefix: &'static str, rate: u32, caller: Caller) -> Self {
         let results = Arc::default();
         let shared = Arc::clone(&results);
@@ -56,6 +59,7 @@ impl Orders {
         Self { results, _arrivals: JoinSet::from_iter([arrivals]) }
     }
 
+    /// Returns the results of the orders that end in the next `seconds`.
     pub(super) async fn during(&self, seconds: u32) -> Results {
         *self.results.lock().unwrap() = Results::default();
         sleep(SECOND * seconds).await;
@@ -69,8 +73,12 @@ impl Orders {
 }
 
 async fn serve(lock: Lock, caller: Caller, results: Arc<Mutex<Results>>) {
-    let Some(acquired) = caller.acquire(lock).await.transpose() else { return };
-    match async { acquired?.finish().await }.await {
+    let result = match caller.acquire(lock).await {
+        Ok(Some(guard)) => guard.finish().await,
+        Ok(None) => return,
+        Err(error) => Err(error),
+    };
+    match result {
         Ok(()) => results.lock().unwrap().served += 1,
         Err(error) => results.lock().unwrap().errors.push(error),
     }

@@ -32,8 +32,9 @@ pub(super) struct State {
     pub(super) round_trip: Duration,
     pub(super) time_per_request: Duration,
     pub(super) busy_until: Instant,
-    /// It affects the names with this prefix.
-    pub(super) fault: Option<(Fault, &'static str)>,
+    pub(super) fault: Option<Fault>,
+    /// The fault affects only names with this prefix.
+    pub(super) faulty_prefix: &'static str,
     pub(super) ttl_per: TtlPer,
     pub(super) is_sharded: bool,
     pub(super) requests: u32,
@@ -47,6 +48,7 @@ impl Service {
             time_per_request: Duration::from_secs(1) / CAPACITY / 2,
             busy_until: Instant::now(),
             fault: None,
+            faulty_prefix: "",
             ttl_per: TtlPer::Claim,
             is_sharded: false,
             requests: 0,
@@ -81,8 +83,8 @@ impl State {
     /// Returns the time of the response.
     fn schedule(&mut self, name: &LockName) -> Result<Instant, Fault> {
         self.requests += 1;
-        if let Some((fault, prefix)) = self.fault
-            && name.as_str().starts_with(prefix)
+        if let Some(fault) = self.fault
+            && name.as_str().starts_with(self.faulty_prefix)
         {
             return Err(fault);
         }

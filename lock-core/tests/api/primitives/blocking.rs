@@ -45,7 +45,8 @@ fn periodic_jobs_work_without_a_runtime() {
     assert_eq!(lock.run_once_per_blocking(period, drop).unwrap(), None);
     guard.finish_blocking().unwrap();
     assert_eq!(lock.succeed_once_per_blocking(period, |_| Err::<(), ()>(())).unwrap(), Some(Err(())));
-    assert_eq!([(); 2].map(|()| lock.run_once_per_blocking(period, drop).unwrap()), [Some(()), None]);
+    assert_eq!(lock.run_once_per_blocking(period, drop).unwrap(), Some(()));
+    assert_eq!(lock.run_once_per_blocking(period, drop).unwrap(), None);
 }
 
 #[test]
@@ -60,7 +61,13 @@ fn the_loop_of_a_periodic_job_works_without_a_runtime() {
 
     let job = job.record_on_success();
     let mut results = vec![Ok(()), Err("failed")];
-    let work = |_| results.pop().unwrap().inspect(|()| job.stop());
+    let work = |_| {
+        let result = results.pop().unwrap();
+        if result.is_ok() {
+            job.stop();
+        }
+        result
+    };
     job.run_until_stopped_blocking(work).unwrap();
     assert!(results.is_empty() && lock.last_period_blocking().unwrap().is_some());
 }
@@ -87,9 +94,11 @@ fn a_blocking_leader_campaigns_again_after_a_loss_and_sees_a_resignation() {
     let client = LockClient::new(MemoryBackend::new());
     let election = client.election("leader");
     let last_term = election.campaign_blocking(|lease| {
-        match lease.token().as_u64() {
-            1 => _ = client.lock("leader").force_release_blocking(None).unwrap(),
-            _ => election.resign(),
+        let is_first_term = lease.token().as_u64() == 1;
+        if is_first_term {
+            client.lock("leader").force_release_blocking(None).unwrap();
+        } else {
+            election.resign();
         }
         while lease.is_held() && !election.has_resigned() {
             thread::yield_now();

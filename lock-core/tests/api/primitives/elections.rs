@@ -1,3 +1,4 @@
+//! Leader election: terms, outages and resignation.
 use std::cell::RefCell;
 use std::future::pending;
 use std::time::Duration;
@@ -22,7 +23,8 @@ async fn the_work_runs_once_for_each_term_until_it_completes() {
         sleep(SECOND).await;
         locks.clock().jump(SECOND * 60);
     };
-    assert_eq!(tokio::join!(campaign, depose).0.unwrap(), Some(()));
+    let (result, ()) = tokio::join!(campaign, depose);
+    assert_eq!(result.unwrap(), Some(()));
     assert_eq!(*terms.borrow(), [1, 2, 3]);
     assert_eq!(locks.client().list("").await.unwrap(), []);
 }
@@ -49,7 +51,9 @@ async fn a_candidate_outlasts_an_outage_and_the_clients_default_wait() {
     let campaign = tokio::spawn(election.campaign(|_| pending::<()>()));
     settle().await;
     assert!(election.is_leader());
-    [Op::Extend, Op::TryAcquire, Op::Release].into_iter().for_each(|op| locks.hang(op));
+    for op in [Op::Extend, Op::TryAcquire, Op::Release] {
+        locks.hang(op);
+    }
     sleep(SECOND * 600).await;
     assert!(!election.is_leader() && !campaign.is_finished());
     locks.heal();
@@ -60,7 +64,8 @@ async fn a_candidate_outlasts_an_outage_and_the_clients_default_wait() {
 #[tokio::test(start_paused = true)]
 async fn resigning_ends_a_term_a_wait_and_a_later_campaign() {
     let locks = TestLocks::new();
-    let [leader, waiter] = [(); 2].map(|()| locks.client().election("leader"));
+    let leader = locks.client().election("leader");
+    let waiter = locks.client().election("leader");
     let leading = tokio::spawn(leader.campaign(|_| pending::<()>()));
     settle().await;
     let waiting = tokio::spawn(waiter.campaign(|_| pending::<()>()));

@@ -1,3 +1,4 @@
+//! Observing the holder of a lock.
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -33,7 +34,8 @@ async fn changes_are_pushed_and_an_extension_is_no_change() {
     assert_eq!(items(), ["term 1"]);
     let reads = locks.calls(Op::Inspect);
     sleep(SECOND * 100 + SECOND / 2).await;
-    assert_eq!((items().len(), locks.calls(Op::Inspect) - reads), (0, 100));
+    assert!(items().is_empty());
+    assert_eq!(locks.calls(Op::Inspect) - reads, 100);
     drop(guard);
     settle().await;
     assert_eq!(items(), ["Nobody"]);

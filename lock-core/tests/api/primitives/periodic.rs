@@ -13,6 +13,7 @@ fn job(locks: &TestLocks) -> Lock {
     locks.client().lock("job")
 }
 
+/// Returns whether the job ran.
 async fn runs(lock: Lock) -> Result<bool> {
     Ok(lock.run_once_per(HOUR, async |_| ()).await?.is_some())
 }
@@ -132,9 +133,11 @@ async fn named_jobs_share_the_lock_and_not_the_record() {
     settle().await;
     let started = Instant::now();
     for name in ["a", "b"] {
-        assert!(runs(job(&locks).job(name)).await.unwrap() && !runs(job(&locks).job(name)).await.unwrap());
+        assert!(runs(job(&locks).job(name)).await.unwrap());
+        assert!(!runs(job(&locks).job(name)).await.unwrap());
     }
-    assert!(started.elapsed() >= 59 * SECOND && unnamed.await.unwrap().unwrap().is_some());
+    assert!(started.elapsed() >= 59 * SECOND);
+    assert!(unnamed.await.unwrap().unwrap().is_some());
     assert!(runs(locks.client().lock("other").job("a")).await.unwrap());
 
     job(&locks).job("a").reset_period().await.unwrap();

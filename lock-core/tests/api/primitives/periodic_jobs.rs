@@ -29,17 +29,20 @@ impl Runs {
 
     /// Starts a loop whose runs take `duration`, and of which the first `failures` fail.
     fn spawn(&self, job: &PeriodicJob, duration: Duration, mut failures: u32) -> JoinHandle<Result<()>> {
-        let (start, seconds) = (self.start, Arc::clone(&self.seconds));
+        let start = self.start;
+        let seconds = Arc::clone(&self.seconds);
         tokio::spawn(job.run_until_stopped(async move |_| {
             seconds.lock().unwrap().push(start.elapsed().as_secs());
             sleep(duration).await;
-            failures.checked_sub(1).map_or(Ok(()), |left| {
-                failures = left;
-                Err("failed")
-            })
+            if failures == 0 {
+                return Ok(());
+            }
+            failures -= 1;
+            Err("failed")
         }))
     }
 
+    /// Sleeps until this second of the test, and returns the start of each run so far.
     async fn until(&self, second: u64) -> Vec<u64> {
         tokio::time::sleep_until(self.start + Duration::from_secs(second)).await;
         self.seconds.lock().unwrap().clone()
@@ -52,7 +55,9 @@ async fn one_run_returns_the_error_of_the_job() {
         let job = Runs::new().lock().every(HOUR);
         let job = if records_on_success { job.record_on_success() } else { job };
         let run = async |result: Result<u8, &'static str>| job.run_once(async |_| result).await.unwrap();
-        assert_eq!([run(Err("failed")).await, run(Ok(2)).await, run(Ok(3)).await], [Err("failed"), second, Ok(None)]);
+        assert_eq!(run(Err("failed")).await, Err("failed"));
+        assert_eq!(run(Ok(2)).await, second);
+        assert_eq!(run(Ok(3)).await, Ok(None));
     }
 }
 
@@ -187,7 +192,8 @@ async fn stop_ends_a_wait_and_lets_a_run_finish() {
 
         runs.lock().reset_period().await.unwrap();
         runs.spawn(&job, SECOND, 0).await.unwrap().unwrap();
-        assert_eq!(runs.until(200).await.len(), usize::from(!is_held));
+        let expected_runs = if is_held { 0 } else { 1 };
+        assert_eq!(runs.until(200).await.len(), expected_runs);
     }
 }
 

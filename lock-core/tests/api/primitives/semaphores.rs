@@ -1,3 +1,4 @@
+//! Semaphores: slots, the gate at which waiters queue, and differing limits.
 use std::future::pending;
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{SECOND, settle};
 
+/// Acquires every permit of the semaphore `gpu` for other clients.
 async fn fill(locks: &TestLocks, permits: usize) -> Vec<Permit> {
     join_all((0..permits).map(|_| locks.hold_permit_elsewhere("gpu", permits))).await
 }
@@ -74,7 +76,9 @@ async fn a_finished_first_attempt_tries_every_slot_however_short_the_wait() {
     let locks = TestLocks::new();
     let mut held = fill(&locks, 10).await;
     let slot = held.remove(0).slot();
-    (0..20).for_each(|_| locks.delay_next(Op::TryAcquire, SECOND / 10));
+    for _ in 0..20 {
+        locks.delay_next(Op::TryAcquire, SECOND / 10);
+    }
     let semaphore = locks.client().semaphore("gpu", 10).wait(Duration::from_millis(1)).finish_first_attempt();
     let permit = semaphore.acquire().await.unwrap();
     assert_eq!(permit.slot(), slot);
@@ -110,7 +114,9 @@ async fn without_notifications_a_free_slot_is_found_within_two_seconds() {
 async fn watches_that_keep_returning_cause_few_requests() {
     let locks = TestLocks::new();
     let _held = fill(&locks, 10).await;
-    (0..100_000).for_each(|_| locks.fail_next(Op::Watch, ErrorKind::Unavailable));
+    for _ in 0..100_000 {
+        locks.fail_next(Op::Watch, ErrorKind::Unavailable);
+    }
     assert!(locks.client().semaphore("gpu", 10).try_acquire_for(SECOND * 100).await.unwrap().is_none());
     assert!(locks.calls(Op::TryAcquire) < 2 * 10 * 100, "{}", locks.calls(Op::TryAcquire));
 }
@@ -175,7 +181,9 @@ async fn a_lasting_rejection_or_a_closed_client_ends_the_wait() {
     let client = locks.client();
     let waiting = tokio::spawn(client.semaphore("gpu", 1).acquire());
     settle().await;
-    (0..1000).for_each(|_| locks.fail_next(Op::TryAcquire, ErrorKind::Denied));
+    for _ in 0..1000 {
+        locks.fail_next(Op::TryAcquire, ErrorKind::Denied);
+    }
     assert_eq!(waiting.await.unwrap().unwrap_err().kind(), ErrorKind::Denied);
 
     let locks = TestLocks::new();
@@ -191,10 +199,12 @@ async fn a_lasting_rejection_or_a_closed_client_ends_the_wait() {
 async fn a_cancelled_acquisition_releases_its_grant_despite_min_hold() {
     let locks = TestLocks::new();
     let client = locks.client();
-    // The first request, or the one after the gate's.
-    for prompt_requests in [0, 1] {
-        (0..prompt_requests).for_each(|_| locks.fail_next(Op::Inspect, ErrorKind::Unavailable));
-        (0..prompt_requests).for_each(|_| locks.delay_next(Op::TryAcquire, Duration::ZERO));
+    for uses_gate in [false, true] {
+        if uses_gate {
+            // A failed read makes the waiter acquire the gate first. Only the request after that one is slow.
+            locks.fail_next(Op::Inspect, ErrorKind::Unavailable);
+            locks.delay_next(Op::TryAcquire, Duration::ZERO);
+        }
         locks.delay_next(Op::TryAcquire, SECOND * 2);
         timeout(SECOND, client.semaphore("gpu", 1).min_hold(SECOND * 20).acquire()).await.unwrap_err();
         sleep(SECOND * 2).await;
@@ -210,9 +220,11 @@ async fn the_options_apply_to_the_permit_and_not_to_the_gate() {
     let permit = semaphore.clone().min_hold(SECOND * 30).await.unwrap();
     let waiting = tokio::spawn(semaphore.acquire());
     sleep(SECOND * 59).await;
-    let [gate, slot] = &client.list("gpu/").await.unwrap()[..] else { panic!() };
+    let [gate, slot] = &client.list("gpu/").await.unwrap()[..] else { panic!("expected the gate and one slot") };
     assert!(gate.remaining <= Some(SECOND * 6), "{gate:?}");
-    assert_eq!((&slot.name, slot.label.as_deref(), permit.ttl()), (permit.name(), Some("render"), SECOND * 600));
+    assert_eq!(&slot.name, permit.name());
+    assert_eq!(slot.label.as_deref(), Some("render"));
+    assert_eq!(permit.ttl(), SECOND * 600);
     assert_eq!(permit.lost().await, LossReason::MaxHold);
     assert!(waiting.await.unwrap().unwrap().token() > permit.token());
 }
@@ -246,15 +258,18 @@ async fn waiters_with_a_higher_limit_pass_one_with_a_lower_limit_in_order() {
         sleep(SECOND / 5).await;
     }
     assert_eq!(Vec::from_iter(waiting.iter().map(JoinHandle::is_finished)), [false, true, true, false, false]);
-    let third = waiting.remove(1).await.unwrap().unwrap();
-    let slot = third.slot();
-    drop(third);
-    let next = timeout(SECOND / 10, waiting.remove(2)).await.unwrap().unwrap().unwrap();
+    let [lower_limit, first_higher, _second_higher, third_higher, fourth_higher] = &mut waiting[..] else {
+        unreachable!()
+    };
+    let permit = first_higher.await.unwrap().unwrap();
+    let slot = permit.slot();
+    drop(permit);
+    let next = timeout(SECOND / 10, third_higher).await.unwrap().unwrap().unwrap();
     assert!(slot >= 2 && next.slot() == slot);
     // The first waiter has kept its position.
     held.pop();
-    let first = timeout(SECOND / 10, waiting.remove(0)).await.unwrap().unwrap().unwrap();
-    assert!(first.slot() < 2 && !waiting[1].is_finished());
+    let first = timeout(SECOND / 10, lower_limit).await.unwrap().unwrap().unwrap();
+    assert!(first.slot() < 2 && !fourth_higher.is_finished());
 }
 
 #[tokio::test(start_paused = true)]
@@ -300,7 +315,7 @@ async fn a_waiter_that_states_no_limit_is_passed_only_for_a_slot_that_it_leaves_
     held.retain(|permit| permit.slot() != 1);
     held.push(semaphore.acquire().await.unwrap());
 
-    // The holder may still be about to find this one.
+    // The gate's holder may still be about to find this slot.
     held.retain(|permit| permit.slot() != 19);
     assert_eq!(semaphore.wait(SECOND * 2).await.unwrap_err().kind(), ErrorKind::Timeout);
 }

@@ -1,3 +1,4 @@
+//! Sets of locks that are acquired together.
 use std::future::pending;
 use std::time::Duration;
 
@@ -38,7 +39,8 @@ async fn duplicates_are_merged_and_each_lock_keeps_its_options_and_token() {
     assert!(set.remaining() <= SECOND * 10);
     set.extend(SECOND * 60).await.unwrap();
     assert!(set.remaining() > SECOND * 59);
-    assert_eq!([set.release().await.unwrap(), set.release().await.unwrap()], [Release::Released, Release::NotHeld]);
+    assert_eq!(set.release().await.unwrap(), Release::Released);
+    assert_eq!(set.release().await.unwrap(), Release::NotHeld);
     assert_eq!(client.list("").await.unwrap(), []);
 }
 
@@ -72,7 +74,9 @@ async fn the_shortest_wait_is_the_deadline_even_if_releases_hang() {
 #[tokio::test(start_paused = true)]
 async fn a_deadline_between_two_locks_is_a_timeout_and_not_an_outage() {
     let locks = TestLocks::new();
-    (0..2).for_each(|_| locks.delay_next(Op::TryAcquire, SECOND / 10));
+    for _ in 0..2 {
+        locks.delay_next(Op::TryAcquire, SECOND / 10);
+    }
     let tried = all(&locks.client(), &["a", "b"]).try_acquire_for(SECOND * 15 / 100).await;
     assert!(tried.unwrap().is_none());
 }
@@ -84,7 +88,10 @@ async fn the_other_locks_stay_held_until_a_lost_set_is_released() {
     let set = all(&client, &["a", "b"]).await.unwrap();
     locks.evict("b").await;
     let (name, reason) = set.lost().await;
-    assert_eq!((name.as_str(), reason, set.is_held(), set.remaining()), ("b", LossReason::Gone, false, Duration::ZERO));
+    assert_eq!(name.as_str(), "b");
+    assert_eq!(reason, LossReason::Gone);
+    assert!(!set.is_held());
+    assert_eq!(set.remaining(), Duration::ZERO);
     sleep(SECOND * 100).await;
     assert!(client.lock("a").inspect().await.unwrap().is_some());
     let error = set.finish().await.unwrap_err();
