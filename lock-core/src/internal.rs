@@ -3,6 +3,10 @@
 //! This module only re-exports. The code of lock-core imports each item from the module that defines it.
 
 pub use crate::backend::{CallScope, names_after, parse_watermark, scrub, wait_for_permit};
+pub use crate::base::{
+    Backoff, DurationError, Lazy, MASK, OnceBox, PerProcess, URL_LIMIT, display_fn, excerpt, is_invisible,
+    is_plain_role, jitter, lock, parse_duration, pop_front_if, printable, quoted, show_path, truncate, with_causes,
+};
 pub use crate::client::block_on;
 pub use crate::lifecycle::outage::{
     MIN_EXTENSION_INTERVAL, extension_backoff, stop_margin, tolerated_outage, ttl_for_outage,
@@ -10,7 +14,3 @@ pub use crate::lifecycle::outage::{
 pub use crate::takeover::mark::PREFIX as TAKEOVER_MARK_PREFIX;
 pub use crate::telemetry::ConnectionLog;
 pub use crate::url::{read_large_text, read_pem, read_text};
-pub use crate::util::{
-    Backoff, DurationError, Lazy, MASK, OnceBox, PerProcess, URL_LIMIT, display_fn, excerpt, is_invisible,
-    is_plain_role, jitter, lock, parse_duration, pop_front_if, printable, quoted, show_path, truncate, with_causes,
-};

@@ -74,8 +74,9 @@
 // - `backend` has the trait that a service's crate implements, and its contract.
 // - `url` parses the address of a service and its options.
 // - `clock`, `loss_reason`, `name`, `owner`, `token` and `error` define the basic public types.
-// - `util` has general helpers.
+// - `base` has general helpers.
 mod backend;
+mod base;
 mod client;
 mod clock;
 mod error;
@@ -96,7 +97,6 @@ mod test_locks;
 mod token;
 pub mod unstable;
 mod url;
-mod util;
 
 pub use async_trait::async_trait;
 #[expect(deprecated)]

@@ -2,7 +2,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::util::quoted;
+use crate::base::quoted;
 use crate::{Error, ErrorKind, Result};
 
 /// The name of a lock. The rules are the same on every backend.

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
-use crate::util::lock;
+use crate::base::lock;
 use crate::{
     Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, FencingToken, Finding, Holder,
     LockClient, LockName, MemoryBackend, Page, Permit, Release, ResolvedOptions, Result, Semaphore, Timeouts, Watching,

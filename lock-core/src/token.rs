@@ -2,7 +2,7 @@ use std::fmt;
 use std::num::NonZeroU64;
 use std::str::FromStr;
 
-use crate::util::excerpt;
+use crate::base::excerpt;
 use crate::{Error, ErrorKind, Result};
 
 /// A number that increases with every grant of a lock.

@@ -1,1 +1,1 @@
-../../lock-core/src/util/in_a_fork.rs
+../../lock-core/src/base/in_a_fork.rs

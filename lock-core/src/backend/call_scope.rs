@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use crate::util::lock;
+use crate::base::lock;
 use crate::{BootTime, Clock};
 
 tokio::task_local! {

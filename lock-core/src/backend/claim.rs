@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use crate::util::Lazy;
+use crate::base::Lazy;
 use crate::{
     Attempt, Backend, Clock, Error, ErrorKind, Extension, FencingToken, LockName, OwnerId, Release, Result,
     report_progress,

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use tokio::sync::Notify;
 
 use super::watermark::names_after;
-use crate::util::{lock, pop_front_if};
+use crate::base::{lock, pop_front_if};
 use crate::{
     About, Attempt, Backend, BootTime, Capabilities, Claim, Clock, Contention, Error, ErrorKind, ExpiryClock,
     Extension, Fencing, FencingToken, Grant, Holder, LockName, Mode, Notice, Order, OwnerId, Page, Place, Release,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::util::excerpt;
+use crate::base::excerpt;
 use crate::{
     Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, FencingToken, Finding, Holder, LockName, Page,
     Release, ResolvedOptions, Result, Timeouts, Watching,

@@ -1,6 +1,6 @@
 //! Keeps a secret out of an error in which the server echoes it.
 use crate::Error;
-use crate::util::MASK;
+use crate::base::MASK;
 
 /// From this many bytes on, the start of a secret counts as an echo that the server has truncated.
 const SIGNIFICANT_PREFIX: usize = 8;

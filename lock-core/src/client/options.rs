@@ -1,8 +1,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::base::excerpt;
 use crate::lease::HoldOptions;
-use crate::util::excerpt;
 use crate::{Capabilities, Error, ErrorKind, Mode, Result};
 
 /// Long enough to survive a short outage of service or network, and short enough that a crashed holder does not block

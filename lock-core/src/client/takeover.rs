@@ -7,9 +7,9 @@ use futures_util::future::{join_all, try_join_all};
 use tokio::sync::oneshot;
 
 use super::{Attempts, gone};
+use crate::base::{Backoff, jitter};
 use crate::takeover::mark::{self, Mark};
 use crate::takeover::successor::{Requests, Successor};
-use crate::util::{Backoff, jitter};
 use crate::{BootTime, Error, ErrorKind, Lease, Lock, LockGuard, Result};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use super::context::ClientContext;
 use super::exit;
 use super::observable::Observable;
-use crate::util::{Task, lock};
+use crate::base::{Task, lock};
 use crate::{Error, ErrorKind, Result};
 
 /// Where the keepers of a client and the connections of its backend run.

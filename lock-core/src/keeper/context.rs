@@ -10,9 +10,9 @@ use super::release_limit::ReleaseLimit;
 use super::replies::Replies;
 use super::service::Service;
 use super::watch_pacer::WatchPacer;
+use crate::base::{Inbox, Process, lock};
 use crate::lifecycle::Settings;
 use crate::telemetry::{ClientMetrics, FailureLog, Metrics, Operation};
-use crate::util::{Inbox, Process, lock};
 use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
 
 /// Above this many claims, sending their results together increases throughput. Below, it only adds latency.
@@ -153,7 +153,7 @@ impl ClientContext {
 mod tests {
     use super::*;
     use crate::MemoryBackend;
-    use crate::util::in_a_fork;
+    use crate::base::in_a_fork;
 
     #[test]
     fn a_fork_cannot_use_the_client() {

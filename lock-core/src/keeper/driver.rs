@@ -21,13 +21,13 @@ use super::service::{CallStatus, CallTimeout};
 use super::timer::Timer;
 use super::watch::{Target, Watches};
 use crate::backend::CallScope;
+use crate::base::Task;
 use crate::clock::NEVER;
 use crate::lease::{End, LeaseStatus, PendingLease, Validity};
 use crate::lifecycle::{Action, Conditions, Event, ExtendRequest, Lifecycle};
 use crate::takeover::holder;
 use crate::takeover::mark::Mark;
 use crate::telemetry::{Metrics, Operation, log_event};
-use crate::util::Task;
 use crate::{BootTime, Claim, Clock, FencingToken, Lease, LockName, Watching};
 
 /// How many extensions of a claim may wait for longer than `op_timeout`. With the default TTL, that is all of them.

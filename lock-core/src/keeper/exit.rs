@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use super::context::ClientContext;
 use crate::Clock;
-use crate::util::{PerProcess, lock};
+use crate::base::{PerProcess, lock};
 
 /// The longest delay of an exit, which is reached when a service is unavailable.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -103,7 +103,7 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::util::in_a_fork;
+    use crate::base::in_a_fork;
     use crate::{LockClient, MemoryBackend, Op, TestLocks};
 
     #[tokio::test(start_paused = true)]

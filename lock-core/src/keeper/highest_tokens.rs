@@ -3,7 +3,7 @@ use std::sync::Mutex;
 
 use lru::LruCache;
 
-use crate::util::lock;
+use crate::base::lock;
 use crate::{Attempt, Contention, FencingToken, Grant, LockName};
 
 /// For how many names a client remembers the highest token: enough for any program's working set, a megabyte at most.

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 
 use hashbrown::HashMap;
 
+use crate::base::{Inbox, lock};
 use crate::lease::{Command, Signal};
-use crate::util::{Inbox, lock};
 use crate::{Error, Lease, LeaseState, LockName, Mode};
 
 /// How many readers at the front of a queue send requests concurrently.

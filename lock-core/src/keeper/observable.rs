@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use tokio::sync::Notify;
 use tokio::task::coop::cooperative;
 
-use crate::util::lock;
+use crate::base::lock;
 
 /// Replaces tokio's `watch`, which wakes its receivers in a random order that the simulation cannot seed.
 #[derive(Debug, Default)]

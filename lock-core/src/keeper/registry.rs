@@ -7,8 +7,8 @@ use hashbrown::HashMap;
 use tokio::sync::Notify;
 
 use super::local_queue::Ticket;
+use crate::base::lock;
 use crate::lease::Signal;
-use crate::util::lock;
 use crate::{BootTime, LockName};
 
 #[derive(Default)]

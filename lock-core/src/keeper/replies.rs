@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use tokio::sync::oneshot;
 
-use crate::util::lock;
+use crate::base::lock;
 
 /// The results that the client's thread has not sent yet.
 #[derive(Default)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::observable::Observable;
 use super::timer::Timer;
 use crate::backend::Progress;
-use crate::util::{URL_LIMIT, lock, truncate};
+use crate::base::{URL_LIMIT, lock, truncate};
 use crate::{Backend, BootTime, Clock, Error, ErrorKind, Result, Timeouts};
 
 /// Long enough for every watch task to be polled, and so to drop its watch.

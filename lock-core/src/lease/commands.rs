@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 
 use super::lifecycle_input::{CommandKind, HoldOptions};
 use super::signal::Signal;
-use crate::util::lock;
+use crate::base::lock;
 use crate::{Release, Result};
 
 /// A request to a keeper. If it is dropped, its sender learns that there will be no reply.

@@ -10,8 +10,8 @@ use super::lifecycle_input::LeaseStatus;
 use super::signal::Signal;
 use super::state::{End, LeaseState, Progress};
 use super::validity::Validity;
+use crate::base::{Process, lock};
 use crate::telemetry::{Metrics, log_event};
-use crate::util::{Process, lock};
 use crate::{
     BootTime, Claim, Clock, Error, ErrorKind, FencingToken, LockName, LossReason, Mode, OwnerId, Release, Result,
 };

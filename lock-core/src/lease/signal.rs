@@ -4,7 +4,7 @@ use std::task::{Context, Poll};
 
 use futures_util::task::AtomicWaker;
 
-use crate::util::Inbox;
+use crate::base::Inbox;
 
 /// Wakes one keeper after a change that concerns its claim. The keeper finds out what has changed.
 #[derive(Debug, Default)]

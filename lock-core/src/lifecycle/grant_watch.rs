@@ -2,8 +2,8 @@
 use std::time::Duration;
 
 use super::interface::{Action, Step};
+use crate::base::{Backoff, HINT_BACKOFF};
 use crate::clock::NEVER;
-use crate::util::{Backoff, HINT_BACKOFF};
 use crate::{BootTime, Place, Watching};
 
 /// How long a lock is held before it is watched. Most are held only briefly, and a watch would cost more than the rest.

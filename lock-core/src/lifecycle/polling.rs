@@ -2,8 +2,8 @@
 use std::time::Duration;
 
 use super::interface::{Action, Step};
+use crate::base::{Backoff, HINT_BACKOFF, jitter};
 use crate::clock::NEVER;
-use crate::util::{Backoff, HINT_BACKOFF, jitter};
 use crate::{BootTime, Contention, Error, FencingToken, Notice, Place, Watching};
 
 /// The longest time between two requests, which is the most that a missed hint can cost.

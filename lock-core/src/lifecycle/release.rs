@@ -3,8 +3,8 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 
 use super::interface::{Action, Admission, Class, Event, Step};
+use crate::base::{Backoff, jitter};
 use crate::clock::NEVER;
-use crate::util::{Backoff, jitter};
 use crate::{BootTime, ErrorKind, Result};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(50);

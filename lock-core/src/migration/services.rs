@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 use super::pair::{Pair, Side};
 use super::record::{Id, Record};
+use crate::base::lock;
 use crate::keeper::HighestTokens;
-use crate::util::lock;
 use crate::{Backend, Error, ErrorKind, LockName, Result};
 
 #[derive(Debug)]

@@ -3,10 +3,10 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use super::Observer;
+use crate::base::lock;
 use crate::client::{block_on, run_under};
 use crate::keeper::Observable;
 use crate::telemetry::Role;
-use crate::util::lock;
 use crate::{ErrorKind, Lease, Lock, LockClient, Result};
 
 /// A candidate in a leader election, from [`LockClient::election`]. Clones are the same candidate.

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, Stream, StreamExt};
 
+use crate::base::{Backoff, HINT_BACKOFF};
 use crate::client::block_on;
 use crate::keeper::{Target, Watches};
-use crate::util::{Backoff, HINT_BACKOFF};
 use crate::{Error, ErrorKind, Holder, Lock, Result};
 
 /// The longest time between two reads. Not every change has a notification, and an outage has none.

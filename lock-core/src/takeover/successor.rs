@@ -3,9 +3,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::mark::Mark;
+use crate::base::Backoff;
 use crate::clock::NEVER;
 use crate::telemetry::log_event;
-use crate::util::Backoff;
 use crate::{Clock, Error, ErrorKind, Lease, LockName, Result};
 
 /// The interval between two reads of an open mark. It starts short, since a release may still be closing the mark.

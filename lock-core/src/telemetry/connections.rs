@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use super::log_event;
 use super::rate_limit::RateLimit;
-use crate::util::lock;
+use crate::base::lock;
 use crate::{Clock, Error};
 
 /// The rate-limited events of a backend's connections to one server or cluster.

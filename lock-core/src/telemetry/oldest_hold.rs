@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use metrics::{Gauge, Recorder};
 
-use crate::util::{PerProcess, lock};
+use crate::base::{PerProcess, lock};
 use crate::{BootTime, Clock, LockName};
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,7 +100,7 @@ impl Drop for Entry {
 #[cfg(test)]
 #[cfg(unix)]
 mod tests {
-    use crate::util::in_a_fork;
+    use crate::base::in_a_fork;
     use crate::{LockClient, MemoryBackend};
 
     #[test]

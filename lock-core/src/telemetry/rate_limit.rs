@@ -2,7 +2,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use crate::util::lock;
+use crate::base::lock;
 use crate::{BootTime, Clock};
 
 /// How many events may be logged in quick succession.

@@ -1,8 +1,8 @@
 //! The checks with which a client connects, and their retries.
 use std::time::Duration;
 
+use crate::base::{Backoff, jitter};
 use crate::client::Checks;
-use crate::util::{Backoff, jitter};
 use crate::{Error, ErrorKind, Finding, LockClient, ResolvedOptions, Result};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));

@@ -6,7 +6,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::display::is_secret;
 use crate::LockUrl;
-use crate::util::{URL_LIMIT, is_invisible};
+use crate::base::{URL_LIMIT, is_invisible};
 
 /// The options whose value is a single name or path. Those of other backends may be lists or nested URLs.
 const SINGLE_VALUED: [&str; 8] =

@@ -3,7 +3,7 @@ use std::fmt;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::util::{MASK, is_plain_role};
+use crate::base::{MASK, is_plain_role};
 use crate::{Host, LockUrl};
 
 /// The characters that are encoded in a user.

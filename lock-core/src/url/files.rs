@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tokio::task::spawn_blocking;
 
-use crate::util::show_path;
+use crate::base::show_path;
 use crate::{Error, ErrorKind, Result};
 
 /// The size limit of a Kubernetes ConfigMap or Secret. Parsed TOML can be several hundred times larger than its text.

@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 
 use super::ambiguity::{Ambiguity, QUOTES};
 use super::drivers;
-use crate::util::is_invisible;
+use crate::base::is_invisible;
 use crate::{Error, ErrorKind, Host, LockUrl, Result, Secret};
 
 /// The size limit of a URL. It leaves room for a signed token as the password.

@@ -1,7 +1,7 @@
 use std::path::{Path, PathBuf};
 
 use super::files::read_text;
-use crate::util::{MASK, is_invisible, show_path};
+use crate::base::{MASK, is_invisible, show_path};
 use crate::{CredentialsProvider, Error, ErrorKind, Result, Secret};
 
 /// The source of a password.

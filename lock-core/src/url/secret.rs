@@ -1,6 +1,6 @@
 use std::fmt;
 
-use crate::util::MASK;
+use crate::base::MASK;
 
 /// A string that is masked in `Debug` and `Display` output. Only [`expose`](Self::expose) reveals it.
 #[derive(Clone, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::display::is_secret;
 use super::equivalents::Accepted;
-use crate::util::{MASK, excerpt, parse_duration};
+use crate::base::{MASK, excerpt, parse_duration};
 use crate::{CredentialsProvider, Error, ErrorKind, Host, LockUrl, Result, Secret};
 
 /// A reader that converts a [`LockUrl`] to a backend's typed configuration.

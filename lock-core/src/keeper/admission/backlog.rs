@@ -3,7 +3,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use crate::util::lock;
+use crate::base::lock;
 use crate::{BootTime, Clock};
 
 const MAX: usize = 20_000;

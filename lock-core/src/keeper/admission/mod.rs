@@ -19,9 +19,9 @@ use std::time::Duration;
 use self::backlog::Backlog;
 use self::queue::Entry;
 use self::scheduler::{Call, Scheduler};
+use crate::base::lock;
 use crate::lease::Signal;
 use crate::lifecycle::{Admission, Class, ExtendRequest, Settings};
-use crate::util::lock;
 use crate::{BootTime, Clock, Error};
 
 /// How often waiting calls are checked for a due probe.

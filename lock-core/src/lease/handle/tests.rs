@@ -19,7 +19,7 @@ fn lease(clock: &Clock) -> Lease {
 fn a_fork_has_a_copy_that_is_lost() {
     let lease = lease(&Clock::system());
     let in_parent = || assert!(lease.is_held() && lease.remaining() > Duration::ZERO);
-    crate::util::in_a_fork::check("a_fork_has_a_copy_that_is_lost", in_parent, || {
+    crate::base::in_a_fork::check("a_fork_has_a_copy_that_is_lost", in_parent, || {
         assert!(!lease.is_held() && lease.remaining().is_zero());
         assert_eq!((lease.state(), lease.loss()), (LeaseState::Lost, Some(LossReason::Abandoned)));
     });
@@ -39,7 +39,7 @@ fn a_fork_can_drop_a_guard_whose_lease_was_in_use() {
     let client = crate::LockClient::new(crate::MemoryBackend::new());
     let guard = client.lock("a").acquire_blocking().unwrap();
     let lease = guard.lease();
-    crate::util::in_a_fork::check("whose_lease_was_in_use", || lock(&lease.progress), || drop((guard, client)));
+    crate::base::in_a_fork::check("whose_lease_was_in_use", || lock(&lease.progress), || drop((guard, client)));
 }
 
 #[test]

@@ -132,7 +132,7 @@ mod tests {
     fn lengths_that_cannot_be_meant_are_refused() {
         let now = Duration::from_secs(MIDNIGHT);
         for text in ["0", "500ms", "1.5", "1month", "1year", "367d"] {
-            let error = Period::at(now, crate::util::parse_duration(text).unwrap()).unwrap_err();
+            let error = Period::at(now, crate::base::parse_duration(text).unwrap()).unwrap_err();
             assert!(error.to_string().starts_with("invalid period"), "{text}: {error}");
         }
         assert!(Period::at(now, Duration::MAX).is_err());

@@ -1,6 +1,6 @@
 //! The watermark that records a job's last period.
+use crate::base::excerpt;
 use crate::migration::is_record;
-use crate::util::excerpt;
 use crate::{Error, ErrorKind, Lock, LockClient, LockName, Result};
 
 #[derive(Clone, Debug)]

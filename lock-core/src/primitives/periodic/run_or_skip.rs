@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use super::period::{NO_PERIOD, Period};
 use super::record::JobRecord;
+use crate::base::Backoff;
 use crate::client::run_under;
 use crate::takeover::mark;
 use crate::telemetry::{Skip, log_event};
-use crate::util::Backoff;
 use crate::{Clock, Error, ErrorKind, Lease, Lock, LockGuard, Mode, Result};
 
 /// The interval between two requests for the watermark.

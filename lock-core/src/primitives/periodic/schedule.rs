@@ -3,8 +3,8 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use super::PeriodicRun;
+use crate::base::Backoff;
 use crate::telemetry::{JobFailure, log_event};
-use crate::util::Backoff;
 use crate::{BootTime, Error, ErrorKind, Lock, LockGuard, Result};
 
 /// The interval between two attempts in one period. An outage rarely needs it, since an acquisition retries by itself.

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::slot_locks::Slots;
+use crate::base::jitter;
 use crate::client::LABEL_MAX;
 use crate::lease::HoldOptions;
-use crate::util::jitter;
 use crate::{Holder, Lock, Mode, TtlPer};
 
 /// The gate's maximum TTL, which limits how long a paused or killed waiter delays the others.

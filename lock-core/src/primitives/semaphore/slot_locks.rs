@@ -1,7 +1,7 @@
 //! The locks of a semaphore's slots.
 use super::permit::Permit;
+use crate::base::quoted;
 use crate::client::Attempts;
-use crate::util::quoted;
 use crate::{Error, ErrorKind, Lock, Result};
 
 #[derive(Clone, Debug)]

@@ -14,12 +14,12 @@ use tokio::sync::Notify;
 use super::gate::{self, Untried};
 use super::permit::Permit;
 use super::slot_locks::Slots;
+use crate::base::{Backoff, HINT_BACKOFF, jitter};
 use crate::client::Attempts;
 use crate::clock::NEVER;
 use crate::keeper::{Target, Watches};
 use crate::lifecycle::Rejections;
 use crate::telemetry::log_event;
-use crate::util::{Backoff, HINT_BACKOFF, jitter};
 use crate::{BootTime, Claim, Error, ErrorKind, Lock, LockName, Notice, Result, Watching};
 
 /// The first backoff after an error, and between sweeps on a backend without notifications.

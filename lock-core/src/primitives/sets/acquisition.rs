@@ -5,8 +5,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
+use crate::base::jitter;
 use crate::client::{Attempts, take_over};
-use crate::util::jitter;
 use crate::{Error, ErrorKind, Lock, LockGuard, Result};
 
 /// The backoff after a loss, so that a lease that ends too soon for the other locks does not cause a busy loop.

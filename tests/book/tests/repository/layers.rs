@@ -26,7 +26,7 @@ const LAYERS: [&str; 20] = [
     "owner",
     "token",
     "error",
-    "util",
+    "base",
 ];
 
 #[test]

@@ -4,7 +4,7 @@
 //! else of lock-core's private code. `scripts/test-mutants` has a flaw for each property.
 #![cfg(test)]
 
-#[path = "../../../../lock-core/src/util/backoff.rs"]
+#[path = "../../../../lock-core/src/base/backoff.rs"]
 #[expect(dead_code, unreachable_pub, reason = "the backends use more of it")]
 mod backoff;
 #[path = "../../../../lock-core/src/lifecycle/mod.rs"]
@@ -27,7 +27,7 @@ mod clock {
     pub(crate) const NEVER: crate::BootTime = crate::BootTime::from_boot(std::time::Duration::MAX);
 }
 
-mod util {
+mod base {
     pub(crate) use crate::backoff::{Backoff, HINT_BACKOFF, jitter};
 }
 

@@ -81,7 +81,7 @@ mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use super::*;
-    use crate::util::in_a_fork;
+    use crate::base::in_a_fork;
 
     #[test]
     fn a_child_gets_its_own_value_once() {

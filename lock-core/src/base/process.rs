@@ -48,7 +48,7 @@ fn count_forks() -> Option<forkguard::Guard> {
 #[cfg(unix)]
 mod tests {
     use super::*;
-    use crate::util::in_a_fork;
+    use crate::base::in_a_fork;
 
     #[test]
     fn a_child_differs_from_its_parent_with_or_without_the_handler() {
