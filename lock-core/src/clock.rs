@@ -226,7 +226,7 @@ impl Clock {
     /// - Holder start times ([`About::since`](crate::About::since)), which are informational.
     /// - Fencing tokens on Redis and Redlock. Redis derives them from the server's wall clock. Redlock derives them
     ///   from this clock, corrected by the servers' time if they reject a token.
-    /// - The periods of [`Lock::run_once_per`](crate::Lock::run_once_per).
+    /// - The periods of [`Lock::every`](crate::Lock::every).
     /// - Expiry on Redis and Redlock, which follows each server's wall clock. A forward jump expires locks early.
     #[expect(clippy::disallowed_methods, reason = "this type is the source of time")]
     pub fn wall() -> SystemTime {

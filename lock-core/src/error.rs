@@ -107,11 +107,11 @@ impl Error {
         }))
     }
 
-    /// Returns an `Unavailable` error that stands for those of several servers. It is a hiccup if one of them is.
+    /// Returns an `Unavailable` error that stands for those of several servers. It is short-lived if one of them is.
     #[doc(hidden)]
     pub fn summary<'a>(message: impl Into<String>, causes: impl IntoIterator<Item = &'a Self>) -> Self {
         let error = Self::new(ErrorKind::Unavailable, message);
-        if causes.into_iter().any(Self::is_hiccup) { error } else { error.lasting() }
+        if causes.into_iter().any(Self::is_short_lived) { error } else { error.lasting() }
     }
 
     /// Adds the cause. [`source`](std::error::Error::source) returns it, and it can be downcast to its type.
@@ -159,7 +159,7 @@ impl Error {
         self
     }
 
-    /// Marks an `Unavailable` error as no [hiccup](Self::is_hiccup).
+    /// Marks an `Unavailable` error as not [short-lived](Self::is_short_lived).
     #[doc(hidden)]
     #[must_use]
     pub fn lasting(mut self) -> Self {
@@ -169,7 +169,7 @@ impl Error {
 
     /// Replaces the message and drops the cause, which may contain the old one.
     pub(crate) fn reworded(mut self, message: String) -> Self {
-        self.0.is_lasting = !self.is_hiccup();
+        self.0.is_lasting = !self.is_short_lived();
         self.0.message = message;
         self.0.source = None;
         self
@@ -222,7 +222,7 @@ impl Error {
     /// Returns whether a retry within seconds is likely to help, so that even a caller without a wait should make it.
     /// That applies to `Unavailable`, unless it is [`lasting`](Self::lasting) or its cause is a refused connection.
     #[doc(hidden)]
-    pub fn is_hiccup(&self) -> bool {
+    pub fn is_short_lived(&self) -> bool {
         let mut causes = iter::successors(self.source(), |&cause| cause.source());
         let is_refused = causes.any(|cause| {
             cause.downcast_ref::<io::Error>().is_some_and(|cause| cause.kind() == io::ErrorKind::ConnectionRefused)

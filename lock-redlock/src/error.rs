@@ -12,8 +12,8 @@ fn errors<T>(responses: &[Response<T>]) -> impl Iterator<Item = &Error> {
     responses.iter().flatten().filter_map(|result| result.as_ref().err())
 }
 
-/// Returns an `Unavailable` error. It counts as a [brief failure](Error::is_hiccup), unless each missing server has a
-/// lasting one, such as a refused connection.
+/// Returns an `Unavailable` error. It counts as a [short-lived error](Error::is_short_lived), unless each missing
+/// server has a lasting one, such as a refused connection.
 fn unavailable<T>(message: String, responses: &[Response<T>]) -> Error {
     if responses.iter().any(Option::is_none) || errors(responses).next().is_none() {
         return Error::new(ErrorKind::Unavailable, message);

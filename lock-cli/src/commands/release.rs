@@ -118,8 +118,8 @@ fn describe_overlap(removed: &[Holder]) -> String {
     // The time is shown in whole seconds, and must not be understated.
     let longest = removed.iter().filter_map(|holder| holder.remaining).max().map(|left| left + Duration::from_secs(1));
     format!(
-        "this backend does not notify a former holder: it keeps running, concurrently with the next one, until its next \
-         extension{}",
+        "this backend does not notify a former holder: it keeps running, concurrently with the next one, until its \
+         next extension{}",
         longest.map(|left| format!(", and for at most {}", in_short(left))).unwrap_or_default()
     )
 }

@@ -150,7 +150,8 @@ async fn a_script_that_locks_itself_runs_once_at_a_time() {
     for (number, way) in ways.into_iter().enumerate() {
         // The script that acquires the lock runs until the other one has exited.
         let script = format!("#!/bin/sh\n{way}\necho \"$1 ran\"\nuntil [ -e {number} ]; do sleep 0.01; done\n");
-        // Written by another process: this one may be starting programs, which would keep the script from being executed.
+        // Written by another process: this one may be starting programs, which would keep the script from being
+        // executed.
         let write = format!("cat >script{number} <<'end'\n{script}end\nchmod +x script{number}");
         assert_eq!(done(&mut line(&locks, PROGRAMS[0], &write)).await.status, Some(0));
         let start = |me: &str| line(&locks, PROGRAMS[0], &format!("exec ./script{number} {me}")).spawn().unwrap();

@@ -65,7 +65,7 @@ pub struct Capabilities {
     /// Whether locks can be [shared](crate::Lock::shared).
     pub can_share: bool,
     /// Whether the backend stores [watermarks](crate::contract#watermarks), which
-    /// [`run_once_per`](crate::Lock::run_once_per) needs.
+    /// a [periodic job](crate::Lock::every) needs.
     pub has_watermarks: bool,
     /// Whether an extension can block on a service that still serves releases, such as while it waits for a replica.
     /// The client then sends a release without waiting for the claim's pending extension.

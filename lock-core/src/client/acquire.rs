@@ -215,7 +215,8 @@ impl Lock {
         claim.may_queue = matches!(attempts, Attempts::Until(_));
         claim.about.label.clone_from(&self.options.label);
         let retry_period = context.service.timeouts.retry_period();
-        let retries_until = if self.options.retries_hiccups { Some(context.clock.now() + retry_period) } else { None };
+        let retries_until =
+            if self.options.retries_short_lived_errors { Some(context.clock.now() + retry_period) } else { None };
         let options = AcquireOptions {
             deadline: deadline.unwrap_or(NEVER),
             finishes_first_attempt: self.options.finishes_first_attempt,

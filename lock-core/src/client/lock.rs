@@ -142,7 +142,7 @@ impl Lock {
 
     /// Delays the release until the lock has been held for at least this long. Disabled by default.
     ///
-    /// To run a job only once when several hosts start it, use [`run_once_per`](Self::run_once_per) instead.
+    /// To run a job only once when several hosts start it, use [`every`](Self::every) instead.
     ///
     /// The delay cannot outlast the lease. It ends when the TTL expires if [`auto_extend`](Self::auto_extend) is off,
     /// when [`LockClient::close`] is called, or when the process exits.

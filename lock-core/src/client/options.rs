@@ -19,7 +19,7 @@ pub(crate) struct LockOptions {
     pub(crate) ttl: Option<Duration>,
     pub(crate) wait: Option<Duration>,
     pub(crate) finishes_first_attempt: bool,
-    pub(crate) retries_hiccups: bool,
+    pub(crate) retries_short_lived_errors: bool,
     /// Whether the service has just responded to the same caller. A wait that ends during the first request is then a
     /// timeout, and not an outage.
     pub(crate) follows_response: bool,

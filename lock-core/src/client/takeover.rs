@@ -82,12 +82,13 @@ struct GrantedLock {
 }
 
 impl GrantedLock {
-    /// Retries `request` while the lease lasts, until the deadline or for as long as the lock retries hiccups.
+    /// Retries `request` while the lease lasts, until the deadline or for as long as the lock retries short-lived
+    /// errors.
     async fn retry<T, F: Future<Output = Result<T>>>(&self, request: impl Fn() -> F) -> Result<T> {
         let context = self.lock.client.context();
         let clock = &context.clock;
         let mut retries_until = self.deadline;
-        if self.lock.options.retries_hiccups {
+        if self.lock.options.retries_short_lived_errors {
             retries_until = retries_until.max(clock.now() + context.service.timeouts.retry_period());
         }
         let mut backoff = BACKOFF;

@@ -20,7 +20,8 @@ pub(crate) struct AcquireOptions {
     pub(crate) finishes_first_attempt: bool,
     /// Whether the service has just responded to the same caller.
     pub(crate) follows_response: bool,
-    /// Until this time, a [hiccup](Error::is_hiccup) does not count as the first response, nor as the single attempt.
+    /// Until this time, a [short-lived error](Error::is_short_lived) does not count as the first response, nor as the
+    /// single attempt.
     pub(crate) retries_until: Option<BootTime>,
 }
 
@@ -228,7 +229,7 @@ impl Acquisition {
 
     fn fail_unsent(&mut self, step: &mut Step<'_>) -> Flow {
         let error = (step.at.no_response)();
-        if self.retries_hiccup(step.at.now, &error) {
+        if self.retries_short_lived(step.at.now, &error) {
             return self.retry_after(step, &error);
         }
         self.reply(step, Reply::Failed(error))
@@ -244,8 +245,8 @@ impl Acquisition {
 
     fn on_response(&mut self, step: &mut Step<'_>, sent_at: BootTime, response: Result<Attempt>) -> Flow {
         step.remote.on_acquire_response(step.at.now, &step.at.settings.capabilities, &response);
-        let is_hiccup = response.as_ref().is_err_and(|error| self.retries_hiccup(step.at.now, error));
-        if !is_hiccup {
+        let is_short_lived = response.as_ref().is_err_and(|error| self.retries_short_lived(step.at.now, error));
+        if !is_short_lived {
             self.options.finishes_first_attempt = false;
             self.options.retries_until = None;
         }
@@ -265,7 +266,7 @@ impl Acquisition {
                 if may_retry {
                     step.act(Action::ReportOutage(Some(error.clone())));
                 }
-                let continues = is_hiccup || (may_retry && self.rejections.tolerates(&error, step.at.now));
+                let continues = is_short_lived || (may_retry && self.rejections.tolerates(&error, step.at.now));
                 if !continues || !self.has_caller {
                     return self.reply(step, Reply::Failed(error));
                 }
@@ -277,9 +278,9 @@ impl Acquisition {
     }
 
     /// The retry keeps the claim. A new one could find the lock held by this one, whose response was lost.
-    fn retries_hiccup(&self, now: BootTime, error: &Error) -> bool {
+    fn retries_short_lived(&self, now: BootTime, error: &Error) -> bool {
         let retry_at = now + error.retry_delay(Duration::ZERO);
-        error.is_hiccup() && self.options.retries_until.is_some_and(|until| retry_at < until)
+        error.is_short_lived() && self.options.retries_until.is_some_and(|until| retry_at < until)
     }
 
     fn on_grant(&mut self, step: &mut Step<'_>, sent_at: BootTime, grant: &Grant) -> Flow {

@@ -57,7 +57,7 @@ async fn close_mark(backend: &dyn Backend, lock: &LockName, closed: Mark) -> Res
     let mut backoffs = CLOSE_BACKOFFS.into_iter();
     loop {
         match (backend.raise_watermark(&name, closed.0).await, backoffs.next()) {
-            (Err(error), Some(backoff)) if error.is_hiccup() => sleep(backoff).await,
+            (Err(error), Some(backoff)) if error.is_short_lived() => sleep(backoff).await,
             (result, _) => return result.map(drop),
         }
     }

@@ -25,7 +25,7 @@ impl FirstAttempt for Lock {
     }
 
     fn retry_short_lived_errors(mut self) -> Self {
-        self.options.retries_hiccups = true;
+        self.options.retries_short_lived_errors = true;
         self
     }
 }

@@ -47,7 +47,7 @@ pub async fn check_with_retries(
         let now = context.clock.now();
         on_failure(&error, now.since(attempt_started));
 
-        let period = if error.is_hiccup() { wait.max(context.service.timeouts.retry_period()) } else { wait };
+        let period = if error.is_short_lived() { wait.max(context.service.timeouts.retry_period()) } else { wait };
         let time_left = period.saturating_sub(now.since(started));
         let own_delay = jitter(backoff.advance(), fastrand::f32());
         if error.kind() != ErrorKind::Unavailable || own_delay >= time_left {
@@ -74,8 +74,8 @@ async fn check_service(client: &LockClient) -> Result<Vec<Finding>> {
     let findings = quick_preflight(client).await?;
     let mut refusals = findings.iter().cloned().filter_map(Finding::into_error);
     let Some(first) = refusals.next() else { return Ok(findings) };
-    if first.is_hiccup() || first.kind() != ErrorKind::Unavailable {
+    if first.is_short_lived() || first.kind() != ErrorKind::Unavailable {
         return Err(first);
     }
-    Err(refusals.find(Error::is_hiccup).unwrap_or(first))
+    Err(refusals.find(Error::is_short_lived).unwrap_or(first))
 }

@@ -2,6 +2,10 @@
 //!
 //! **This module may change in any release.** The compatibility policy does not cover it, and `fencelock` does not
 //! re-export it. Applications and backends should not use it.
+//!
+//! # Cancel safety
+//!
+//! If the future of a function here is dropped, a request that it has sent still proceeds.
 
 mod acquisition;
 mod connect;

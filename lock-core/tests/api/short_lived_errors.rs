@@ -54,12 +54,12 @@ async fn retries_at_the_start_end_with_the_timeouts() {
 }
 
 #[test]
-fn a_refused_connection_is_no_hiccup() {
+fn a_refused_connection_is_not_short_lived() {
     let busy = Error::new(ErrorKind::Unavailable, "busy");
     let refused = busy.clone().with_source(std::io::Error::from(std::io::ErrorKind::ConnectionRefused));
-    assert_eq!([&busy, &refused, &busy.clone().lasting()].map(Error::is_hiccup), [true, false, false]);
-    assert!(Error::summary("both", [&refused, &busy]).is_hiccup());
-    assert!(!Error::summary("both", [&refused, &refused]).is_hiccup());
+    assert_eq!([&busy, &refused, &busy.clone().lasting()].map(Error::is_short_lived), [true, false, false]);
+    assert!(Error::summary("both", [&refused, &busy]).is_short_lived());
+    assert!(!Error::summary("both", [&refused, &refused]).is_short_lived());
 }
 
 #[tokio::test(start_paused = true)]

@@ -229,7 +229,7 @@ async fn a_mark_that_is_higher_than_the_one_that_was_read_restarts_the_takeover(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_retries_a_hiccup_after_a_long_delay() {
+async fn a_job_retries_a_short_lived_error_after_a_long_delay() {
     let service = TestLocks::new();
     abandon(&service, "a").await;
     service.fail_next(Op::RaiseWatermark, ErrorKind::Unavailable);

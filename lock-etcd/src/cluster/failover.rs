@@ -44,10 +44,11 @@ impl Failures {
     }
 
     /// Whether to report `error` instead of the previous transient error. The latest error wins, except that a lasting
-    /// one, such as a refused connection, replaces a [hiccup](Error::is_hiccup) only once no member is left to try.
+    /// one, such as a refused connection, replaces a [short-lived error](Error::is_short_lived) only once no member is
+    /// left to try.
     fn replaces_transient(&self, error: &Error) -> bool {
-        let previous_is_hiccup = self.transient.as_ref().is_some_and(Error::is_hiccup);
-        if previous_is_hiccup && !error.is_hiccup() {
+        let previous_is_short_lived = self.transient.as_ref().is_some_and(Error::is_short_lived);
+        if previous_is_short_lived && !error.is_short_lived() {
             return self.all_unusable() || self.all_refused();
         }
         true
@@ -82,9 +83,9 @@ pub(crate) fn cluster_error(errors: Vec<Error>) -> Error {
     if let Some(error) = permanent.iter().find(|error| !is_unusable_member(error)) {
         return error.clone();
     }
-    // Hiccups sort last, and so are preferred: a member that refuses connections does not show that the others will
-    // stay unavailable.
-    transient.sort_by_key(Error::is_hiccup);
+    // Short-lived errors sort last, and so are preferred: a member that refuses connections does not show that the
+    // others will stay unavailable.
+    transient.sort_by_key(Error::is_short_lived);
     combine(transient.pop(), permanent.pop())
 }
 

@@ -173,7 +173,7 @@ async fn check_settings(connection: &Arc<Connection>) -> Option<Vec<Finding>> {
     let (info, delay) = tokio::join!(connection.info(None), lock_delay::state(connection, Depth::Quick));
     let info = match info {
         Ok(info) => info,
-        Err(error) if error.is_hiccup() && connection.has_ended() => {
+        Err(error) if error.is_short_lived() && connection.has_ended() => {
             return Some(vec![Finding::refused("connection", error, "")]);
         }
         Err(_) => return None,

@@ -160,7 +160,7 @@ async fn request(transport: Transport, settings: &[(Setting, &str)]) -> Result<A
 fn no_instance_role(error: Error) -> Error {
     let message = format!("no credentials, and no instance role ({error}); {}", Issuer::ADVICE);
     let explained = Error::new(error.kind(), message);
-    if error.is_hiccup() { explained } else { explained.lasting() }
+    if error.is_short_lived() { explained } else { explained.lasting() }
 }
 
 async fn read(password: Password) -> Result<Secret> {

@@ -44,9 +44,9 @@ impl Failure {
         matches!(self, Self::Unresponsive | Self::Closed { .. } | Self::TimeoutTooShort)
     }
 
-    /// See [`Error::is_hiccup`].
-    pub(crate) fn is_hiccup(&self) -> bool {
-        self.may_clear_soon() || matches!(self, Self::Unreachable(error) if error.is_hiccup())
+    /// See [`Error::is_short_lived`].
+    pub(crate) fn is_short_lived(&self) -> bool {
+        self.may_clear_soon() || matches!(self, Self::Unreachable(error) if error.is_short_lived())
     }
 }
 

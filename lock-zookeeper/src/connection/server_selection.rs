@@ -161,11 +161,11 @@ impl Ensemble {
                 return error.clone().in_context(&self.servers[*server]);
             }
         }
-        let is_hiccup = failures.iter().any(Failure::is_hiccup);
+        let is_short_lived = failures.iter().any(Failure::is_short_lived);
         let causes = order.iter().zip(failures).map(|(server, cause)| format!("{}: {cause}", self.servers[*server]));
         let message = format!("cannot open a session with {}", Vec::from_iter(causes).join("; "));
         let error = Error::new(ErrorKind::Unavailable, message);
-        if is_hiccup { error } else { error.lasting() }
+        if is_short_lived { error } else { error.lasting() }
     }
 
     /// Requests a long timeout only from a server that has just granted a short one in full.

@@ -58,8 +58,8 @@ const ROWS: [Row; 18] = [
     Row {
         title: "safe failover",
         read: |backend| {
-            let meaning = "Whether mutual exclusion can survive a failover. That may need server settings, and on Redis \
-                           an option: see --require exclusion:failover.";
+            let meaning = "Whether mutual exclusion can survive a failover. That may need server settings, and on \
+                           Redis an option: see --require exclusion:failover.";
             Cell::new(yes(backend.is_failover_safe), meaning)
         },
     },

@@ -14,7 +14,7 @@ use crate::{Lease, Lock, LockGuard, Result};
 ///
 /// By default the period is recorded before the job starts, so it runs **at most once** per period, even if it fails.
 /// That holds as long as the backend keeps mutual exclusion and does not lose the record. Periods are multiples of
-/// their length since the Unix epoch, by this host's clock. See `docs/periodic-jobs.md`.
+/// their length since the Unix epoch, in UTC, by this host's clock. See `docs/periodic-jobs.md`.
 ///
 /// # Examples
 ///
@@ -56,22 +56,34 @@ impl Lock {
 }
 
 impl PeriodicJob {
-    /// Records a period only after the job has returned `Ok` under a valid lease. The job then runs again after a
-    /// failure or a crash, even one just after its success, so it must be idempotent.
+    /// Records a period only after the job has returned `Ok` under a valid lease. Other clients wait for the outcome.
+    ///
+    /// The job then runs again after a failure, a loss of the lock or a crash, even one just after its success, so it
+    /// must be idempotent.
     pub fn record_on_success(self) -> Self {
         Self { records_on_success: true, ..self }
     }
 
     /// Runs `work` under the lock, unless the current period is recorded. It schedules nothing, so it suits a program
-    /// that cron starts. [`Lock::run_once_per`] describes the wait, and the tolerance for an early start.
+    /// that cron starts at least once per period.
     ///
     /// The inner result is that of `work`, with `None` for a skipped run. Write `.await??` to return both errors; the
     /// compiler warns if the inner one is ignored.
     ///
+    /// A call up to 15 s early (at most a quarter of the period) counts for the coming period. If the lock is held, the
+    /// call waits until it is free. It skips the run if the period is recorded meanwhile, or when the period or the
+    /// [`wait`](Lock::wait) ends.
+    ///
     /// # Errors
     ///
-    /// As for [`Lock::run_once_per`]. With [`record_on_success`](Self::record_on_success), an error can also mean that
-    /// `work` has succeeded, and that the period could not be recorded.
+    /// - [`InvalidConfig`](crate::ErrorKind::InvalidConfig) if the last recorded period starts more than 5 minutes in
+    ///   the future, if the lock is [shared](Lock::shared), or if the [period](Lock::every) is invalid.
+    /// - [`Unsupported`](crate::ErrorKind::Unsupported) unless the backend
+    ///   [has watermarks](crate::Capabilities::has_watermarks).
+    /// - Otherwise as for [`Lock::run`], but never [`Timeout`](crate::ErrorKind::Timeout).
+    ///
+    /// After an error, the period may be recorded although `work` has not started. With
+    /// [`record_on_success`](Self::record_on_success), `work` may instead have succeeded without a record.
     ///
     /// # Cancel safety
     ///

@@ -23,9 +23,12 @@ impl Lock {
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> lock_core::Result<()> {
     /// # let locks = lock_core::TestLocks::new().client();
+    /// # async fn back_up() -> lock_core::Result<()> { Ok(()) }
     /// let hour = Duration::from_secs(3600);
-    /// assert!(locks.lock("backup").job("incremental").run_once_per(hour, async |_| ()).await?.is_some());
-    /// assert!(locks.lock("backup").job("full").run_once_per(24 * hour, async |_| ()).await?.is_some());
+    /// let incremental = locks.lock("backup").job("incremental").every(hour);
+    /// let full = locks.lock("backup").job("full").every(24 * hour);
+    /// assert!(incremental.run_once(async |_lease| back_up().await).await??.is_some());
+    /// assert!(full.run_once(async |_lease| back_up().await).await??.is_some());
     /// # Ok(())
     /// # }
     /// ```
@@ -34,35 +37,14 @@ impl Lock {
         self
     }
 
-    /// [`every`](Self::every) is the usual way to run a periodic job: the equivalent of this method is
-    /// `lock.every(period).run_once(body)`, for a `body` that returns a `Result`.
+    /// Like `every(period).run_once(body)`, for a `body` of any result type. Prefer [`every`](Self::every).
     ///
-    /// Runs `body` under the lock, unless a client has already started it in the current period. Returns `None` if the
-    /// run is skipped.
-    ///
-    /// **If `body` returns a `Result`, use [`run_once`](crate::PeriodicJob::run_once)**: `run_once_per(..).await?;`
-    /// discards that result without a warning.
-    ///
-    /// The period is recorded before `body` starts, so the job runs **at most once** per period: a run that fails,
-    /// panics or crashes counts too. To let another client retry, use [`succeed_once_per`](Self::succeed_once_per). The
-    /// guarantee holds as long as the backend keeps mutual exclusion and does not lose the record.
-    ///
-    /// Periods are multiples of `period` since the Unix epoch, in UTC, by this host's clock. A call up to 15 s early
-    /// (at most a quarter of the period) counts for the coming period. This method does not schedule anything: call it
-    /// at least once per period. See `docs/periodic-jobs.md`.
-    ///
-    /// If the lock is held, it waits until the lock is free. It skips the run if the period is recorded meanwhile, or
-    /// when the period or the [`wait`](Self::wait) ends. Jobs that share a lock need different [names](Self::job).
+    /// Returns `None` if the run is skipped. **If `body` returns a `Result`, `run_once_per(..).await?;` discards it
+    /// without a warning.**
     ///
     /// # Errors
     ///
-    /// - [`InvalidConfig`](crate::ErrorKind::InvalidConfig) if the last recorded period starts more than 5 minutes in
-    ///   the future, if the lock is [shared](Self::shared), or if `period` is invalid. It must be whole seconds from
-    ///   1 s to 28 days, or whole days up to 366.
-    /// - [`Unsupported`](crate::ErrorKind::Unsupported) unless the backend
-    ///   [has watermarks](crate::Capabilities::has_watermarks).
-    /// - Otherwise as for [`run`](Self::run), but never [`Timeout`](crate::ErrorKind::Timeout). After an error, the
-    ///   period may be recorded although `body` has not started.
+    /// As for [`PeriodicJob::run_once`](crate::PeriodicJob::run_once).
     ///
     /// # Cancel safety
     ///
@@ -99,22 +81,14 @@ impl Lock {
         }
     }
 
-    /// [`every`](Self::every) is the usual way to run a periodic job: the equivalent of this method is
-    /// `lock.every(period).record_on_success().run_once(body)`.
+    /// Like `every(period).record_on_success().run_once(body)`. Prefer [`every`](Self::every).
     ///
-    /// Like [`run_once_per`](Self::run_once_per), but records the period only after `body` has returned `Ok`.
-    ///
-    /// **`succeed_once_per(..).await?;` discards the error of `body` without a warning.** With
-    /// [`record_on_success`](crate::PeriodicJob::record_on_success), the result is `Result<Option<T>, E>` instead of
-    /// `Option<Result<T, E>>`, so the compiler warns if it is ignored.
-    ///
-    /// Other clients wait for the outcome. After a failure, a crash or a loss of the lock, the next one runs the job
-    /// again. It also does so if this client crashes between the success and the record, so the job must be idempotent.
+    /// The result of `body` is inside the `Option`, so **`succeed_once_per(..).await?;` discards its error without a
+    /// warning.**
     ///
     /// # Errors
     ///
-    /// As for [`run_once_per`](Self::run_once_per). An error can also mean that `body` has succeeded, and that the
-    /// period could not be recorded. The result of `body` is returned inside the `Option`.
+    /// As for [`PeriodicJob::run_once`](crate::PeriodicJob::run_once).
     ///
     /// # Cancel safety
     ///
@@ -153,9 +127,6 @@ impl Lock {
         }
     }
 
-    /// [`every`](Self::every) is the usual way to run a periodic job: the equivalent of this method is
-    /// `lock.every(period).run_once_blocking(body)`, for a `body` that returns a `Result`.
-    ///
     /// Blocks until [`run_once_per`](Self::run_once_per) completes, as [`run_blocking`](Self::run_blocking) does.
     ///
     /// # Errors
@@ -165,9 +136,6 @@ impl Lock {
         block_on(self.run_once_per(period, |lease| async { body(lease) }))?
     }
 
-    /// [`every`](Self::every) is the usual way to run a periodic job: the equivalent of this method is
-    /// `lock.every(period).record_on_success().run_once_blocking(body)`.
-    ///
     /// Blocks until [`succeed_once_per`](Self::succeed_once_per) completes, as [`run_blocking`](Self::run_blocking)
     /// does.
     ///
@@ -183,7 +151,7 @@ impl Lock {
         block_on(self.succeed_once_per(period, |lease| async { body(lease) }))?
     }
 
-    /// Returns the start of the last period that was [recorded](Self::run_once_per) for this lock and
+    /// Returns the start of the last period that was [recorded](Self::every) for this lock and
     /// [job](Self::job), if any.
     ///
     /// # Errors

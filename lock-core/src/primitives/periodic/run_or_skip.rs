@@ -94,7 +94,7 @@ impl PeriodicRun {
     ///
     /// # Errors
     ///
-    /// As for [`Lock::run_once_per`].
+    /// As for [`PeriodicJob::run_once`](crate::PeriodicJob::run_once).
     ///
     /// # Cancel safety
     ///
@@ -148,7 +148,7 @@ impl PeriodicRun {
     ///
     /// # Errors
     ///
-    /// As for [`Lock::run_once_per`].
+    /// As for [`PeriodicJob::run_once`](crate::PeriodicJob::run_once).
     ///
     /// # Cancel safety
     ///
@@ -166,7 +166,7 @@ impl PeriodicRun {
     ///
     /// # Errors
     ///
-    /// As for [`Lock::succeed_once_per`].
+    /// As for [`PeriodicJob::run_once`](crate::PeriodicJob::run_once).
     ///
     /// # Cancel safety
     ///
@@ -180,7 +180,7 @@ impl PeriodicRun {
     ///
     /// # Errors
     ///
-    /// As for [`Lock::succeed_once_per`].
+    /// As for [`PeriodicJob::run_once`](crate::PeriodicJob::run_once).
     ///
     /// # Cancel safety
     ///
@@ -231,7 +231,7 @@ impl PeriodicRun {
         match self.recorded().await {
             Ok(Some(watermark)) => return Ok(Outcome::Recorded(watermark)),
             // The acquisition retries both of these, and the record is read again under the lock.
-            Err(error) if error.is_hiccup() && self.lock.options.retries_hiccups => {
+            Err(error) if error.is_short_lived() && self.lock.options.retries_short_lived_errors => {
                 let limit = self.lock.client.context().service.timeouts.retry_period();
                 self.lock.client.sleep(error.retry_delay(Duration::ZERO).min(limit)).await?;
             }
