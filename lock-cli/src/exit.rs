@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_does_not_start_is_told_as_a_shell_does() {
+    fn a_command_that_does_not_start_is_reported_as_by_a_shell() {
         for (errno, status) in [(2, 127), (13, 126), (8, 126)] {
             assert_eq!(Status::of_start(&io::Error::from_raw_os_error(errno)), Status(status));
         }

@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn only_no_answer_may_have_had_an_effect() {
+    fn only_a_call_without_a_response_may_have_had_an_effect() {
         assert!(Error::new(ErrorKind::Denied, "no rights").had_no_effect());
         assert!(!Error::new(ErrorKind::Denied, "no permission").with_possible_effect().had_no_effect());
         let silent = Error::new(ErrorKind::Unavailable, "no answer");

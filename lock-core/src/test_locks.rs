@@ -46,7 +46,7 @@ pub enum Op {
     Extend,
     /// [`Backend::release`].
     Release,
-    /// [`Backend::inspect`] and [`Backend::holders`].
+    /// [`Backend::inspect`], [`Backend::holders`] and [`Backend::queued_claims`].
     Inspect,
     /// [`Backend::watch`].
     Watch,

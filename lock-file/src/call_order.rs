@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn that_a_call_ended_the_grant_is_told_once() {
+    fn that_a_call_ended_the_grant_is_reported_once() {
         let released = OwnerId::random();
         let other = OwnerId::random();
         mark_released(released);

@@ -30,9 +30,9 @@ pub(crate) fn register(tests: &mut Tests) {
     let local = tests![
         added_scheme::lockctl_uses_its_properties,
         mysql::other_connection_strings_get_the_right_spelling,
-        outage::what_was_refused_leaves_nothing_to_be_told,
-        outage::what_may_have_happened_is_told,
-        outage::whoever_waits_for_a_free_lock_is_told_what_is_in_the_way,
+        outage::a_refused_request_leaves_nothing_to_report,
+        outage::a_possible_effect_is_reported,
+        outage::a_wait_for_a_free_lock_reports_the_obstacle,
     ];
     let on_redis = tests![
         redis::a_command_always_has_time_for_the_tolerated_outage,

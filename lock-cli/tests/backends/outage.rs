@@ -73,21 +73,21 @@ fn run_with_wait(url: &str, wait: &str) -> Output {
 }
 
 /// lockctl also exits immediately: it would print a second line if its clean-up had timed out.
-pub(super) async fn what_was_refused_leaves_nothing_to_be_told() {
+pub(super) async fn a_refused_request_leaves_nothing_to_report() {
     let done = run_with_wait("refusing:", "100ms");
     let stderr = String::from_utf8_lossy(&done.stderr);
     assert_eq!((done.status.code(), stderr.lines().count()), (Some(69), 1), "{stderr}");
     assert!(stderr.contains("connection refused"), "{stderr}");
 }
 
-pub(super) async fn what_may_have_happened_is_told() {
+pub(super) async fn a_possible_effect_is_reported() {
     let done = run_with_wait("silent:", "100ms");
     let stderr = String::from_utf8_lossy(&done.stderr);
     assert_eq!(done.status.code(), Some(69), "{stderr}");
     assert!(stderr.contains("may still have a claim on lock \"a\""), "{stderr}");
 }
 
-pub(super) async fn whoever_waits_for_a_free_lock_is_told_what_is_in_the_way() {
+pub(super) async fn a_wait_for_a_free_lock_reports_the_obstacle() {
     let done = run_with_wait("loading:", "5s");
     let stderr = String::from_utf8_lossy(&done.stderr);
     assert_eq!(done.status.code(), Some(69), "{stderr}");

@@ -49,7 +49,7 @@ pub(crate) async fn a_failed_login_mentions_pgpassword() {
     }
 }
 
-pub(crate) async fn a_nameless_user_is_asked_for_one() {
+pub(crate) async fn a_user_without_a_name_has_to_specify_one() {
     let service = Deployment::relayed(Kind::Postgres).await;
     let url = format!("postgres://{}/postgres", service.addresses()[0]);
     let mut unshare = Command::new("unshare");

@@ -55,7 +55,7 @@ pub(crate) fn register(tests: &mut Tests) {
         tests.add(None, current);
         tests.add(None, calls![containers::time_namespaces_wait_for_each_other(Current)]);
         tests.add(None, Extra::RELEASES.tests(with_release));
-        tests.add(Some(POSTGRES), tests![environment::a_nameless_user_is_asked_for_one]);
+        tests.add(Some(POSTGRES), tests![environment::a_user_without_a_name_has_to_specify_one]);
     }
     tests.on_servers(credentials::distant_holders_survive_an_early_password_file);
     tests.on_servers(credentials::a_provider_is_called_for_each_connection).in_ci(&[Redis, Etcd]);

@@ -108,7 +108,7 @@ async fn the_configurations_times_count_unless_an_option_says_otherwise() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_in_a_configuration_is_told_without_its_secrets() {
+async fn an_invalid_configuration_is_reported_without_its_secrets() {
     let locks = Locks::new();
     for (text, message) in [
         ("url = 'redis://me:hunter2@h'\nttl = -30\n", "invalid ttl -30"),

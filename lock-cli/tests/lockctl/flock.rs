@@ -61,7 +61,7 @@ async fn while_held(words: &str) -> Vec<(Done, Duration)> {
 }
 
 #[tokio::test]
-async fn whoever_does_not_wait_is_told_who_has_the_lock() {
+async fn a_caller_that_does_not_wait_is_shown_the_holder() {
     let [(flock, _), (lockctl, _)] = &while_held("PROGRAM -n TARGET echo ran").await[..] else { panic!() };
     assert_eq!((flock.status, flock.stdout.as_str()), (Some(1), ""));
     assert_eq!((lockctl.status, lockctl.stdout.as_str()), (Some(75), ""));
@@ -79,7 +79,7 @@ async fn a_bare_number_is_seconds() {
 }
 
 #[tokio::test]
-async fn the_status_of_a_conflict_is_the_one_that_was_asked_for() {
+async fn the_status_of_a_conflict_is_the_requested_one() {
     for (done, _) in while_held("PROGRAM -E 9 -n TARGET echo ran").await {
         assert_eq!((done.status, done.stdout.as_str()), (Some(9), ""));
     }
@@ -203,7 +203,7 @@ async fn a_job_of_cron_sends_no_mail() {
 }
 
 #[tokio::test]
-async fn a_quiet_run_tells_by_its_status_only() {
+async fn a_quiet_run_reports_only_through_its_status() {
     let locks = Locks::new();
     let (_holder, _) = locks.holder("a", &[]).await;
     for (name, options, status) in

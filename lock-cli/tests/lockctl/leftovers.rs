@@ -148,7 +148,7 @@ async fn signals_are_still_forwarded_after_the_wrapper_has_died() {
 }
 
 #[tokio::test]
-async fn a_process_that_the_signal_did_not_ask_to_exit_does_not_keep_the_lock() {
+async fn a_process_that_got_no_signal_to_exit_does_not_keep_the_lock() {
     for (signal, script) in [
         // The command reloads, and exits later.
         (Signal::HUP, "trap '' HUP; sleep 1000 & trap 'exit 3' HUP; echo $!; wait"),

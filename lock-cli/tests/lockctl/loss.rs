@@ -26,7 +26,7 @@ async fn the_command_of_a_stopped_lockctl_is_dead_before_the_next_holder_runs() 
 }
 
 #[tokio::test]
-async fn whoever_loses_the_lock_is_told_why_and_who_has_it_now() {
+async fn a_loss_is_reported_with_its_reason_and_the_new_holder() {
     let locks = Locks::new();
     let (holder, _) = locks.holder("a", &["--ttl", "1h"]).await;
     // The holder must not inspect the lock before the next holder has acquired it.
@@ -66,7 +66,7 @@ async fn the_lock_of_a_killed_lockctl_is_free_once_its_command_is_dead() {
 }
 
 #[tokio::test]
-async fn the_command_of_a_killed_watchdog_is_killed_and_the_lock_given_back() {
+async fn the_command_of_a_killed_watchdog_is_killed_and_the_lock_released() {
     let locks = Locks::new();
     let (holder, members) = locks.holder("a", &["--ttl", "1h"]).await;
     send(Signal::KILL, parent(members[0]));
@@ -208,7 +208,7 @@ async fn a_watchdog_that_has_not_listened_for_long_does_not_either() {
 }
 
 #[tokio::test]
-async fn whose_lease_can_not_be_extended_is_told_why() {
+async fn a_failed_extension_is_reported_with_its_cause() {
     let locks = Locks::new();
     // The command is ended two seconds before the lease. If lockctl notices later than that, it only knows of the loss.
     let (holder, _) = locks.holder("a", &["--ttl", "10s"]).await;
@@ -224,7 +224,7 @@ async fn whose_lease_can_not_be_extended_is_told_why() {
 }
 
 #[tokio::test]
-async fn a_running_command_outlives_a_full_disk_and_a_new_one_is_told_of_it() {
+async fn a_running_command_outlives_a_full_disk_and_a_new_run_reports_it() {
     let locks = Locks::new();
     let command = ["run", "a", "--ttl", "2s", "sh", "-c", "echo ready; sleep 4; exit 3"];
     let mut holder = locks.lockctl_after("trap '' XFSZ", &command).spawn().unwrap();
@@ -239,7 +239,7 @@ async fn a_running_command_outlives_a_full_disk_and_a_new_one_is_told_of_it() {
 }
 
 #[tokio::test]
-async fn a_watchdog_that_goes_on_after_a_stop_hears_of_the_extensions_first() {
+async fn a_watchdog_that_resumes_after_a_stop_reads_the_extensions_first() {
     let locks = Locks::new();
     // Longer than the command may run without an extension, and without any response.
     for stop in [Duration::from_millis(2900), Duration::from_secs(6)] {

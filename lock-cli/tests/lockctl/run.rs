@@ -18,7 +18,7 @@ async fn the_first_command_of_the_readme_runs() {
 }
 
 #[tokio::test]
-async fn the_command_is_told_of_the_lock_and_its_service() {
+async fn the_commands_environment_names_the_lock_and_its_service() {
     let locks = Locks::new();
     let script = r#"echo "$LOCK_NAME $LOCK_OWNER $LOCK_TOKEN $LOCK_URL""#;
     let first = done(&mut locks.run("a b", &[], script)).await;
@@ -120,7 +120,7 @@ async fn standard_input_reaches_the_command() {
 }
 
 #[tokio::test]
-async fn signals_reach_the_command_and_its_status_is_the_answer() {
+async fn signals_reach_the_command_and_its_status_is_returned() {
     let locks = Locks::new();
     let traps = "trap 'echo hup' HUP; trap 'echo int' INT; trap 'echo quit' QUIT; trap 'echo usr1' USR1; trap 'echo usr2' USR2; \
                  trap 'echo term; kill -9 $!; exit 9' TERM";

@@ -31,7 +31,7 @@ async fn a_holder_is_shown_with_all_that_is_known() {
 }
 
 #[tokio::test]
-async fn a_look_makes_nothing() {
+async fn a_read_creates_nothing() {
     let locks = Locks::new();
     assert_eq!(locks.inspect("a").await, Value::Null);
     assert_eq!(locks.json(&["list", "--json"]).await, json!([]));
@@ -46,7 +46,7 @@ async fn a_look_makes_nothing() {
 }
 
 #[tokio::test]
-async fn whoever_meets_a_damaged_record_is_told_what_to_do() {
+async fn the_error_for_a_damaged_record_has_a_remedy() {
     let locks = Locks::new();
     assert_eq!(done(&mut locks.run("a", &[], "true")).await.status, Some(0));
     for record in fs::read_dir(locks.path("locks/a")).unwrap() {
@@ -123,7 +123,7 @@ async fn the_promises_of_every_backend_are_shown() {
 }
 
 #[tokio::test]
-async fn the_doctor_tells_a_fit_service_from_one_that_is_not() {
+async fn the_doctor_distinguishes_a_suitable_service_from_an_unsuitable_one() {
     let directory = crate::support::permanent_directory();
     let locks = Locks::at(format!("file:{}/locks", directory.path().display()));
     let (finding, status) = locks.diagnosis("writing").await;
@@ -142,7 +142,7 @@ async fn the_doctor_tells_a_fit_service_from_one_that_is_not() {
 }
 
 #[tokio::test]
-async fn what_changes_between_two_backends_is_told_and_nothing_else() {
+async fn a_comparison_of_two_backends_shows_only_their_differences() {
     let locks = Locks::new();
     let text = done(&mut locks.lockctl(&["backends", "--compare", "file", "memory"])).await.stdout;
     let scopes = format!("Scope\n  file    {}\n  memory  {}\n", Scope::Host.meaning(), Scope::Process.meaning());

@@ -41,7 +41,7 @@ async fn a_command_that_can_not_run_has_the_status_that_a_shell_gives() {
 }
 
 #[tokio::test]
-async fn wrong_usage_is_64_and_asked_for_help_is_0() {
+async fn wrong_usage_is_64_and_requested_help_is_0() {
     for args in [&[][..], &["run"], &["run", "a"], &["frobnicate"], &["run", "a", "--ttl", "3x", "true"]] {
         let done = done(lockctl().args(args)).await;
         assert_eq!(done.status, Some(64), "{args:?}: {done:?}");

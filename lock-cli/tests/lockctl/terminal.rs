@@ -208,7 +208,7 @@ async fn a_long_wait_shows_the_holder_in_one_line() {
 }
 
 #[tokio::test]
-async fn a_terminal_is_told_where_locks_are_when_nobody_has_said_it() {
+async fn a_terminal_shows_the_default_location_if_none_is_configured() {
     let mut terminal = at_terminal(&Locks::new(), "unset LOCK_URL; $LOCKCTL inspect lockctl-test/nobody");
     wait_for_text(&mut terminal, "lockctl: using this user's local file locks; ").await;
     let (status, _) = rest(terminal).await;

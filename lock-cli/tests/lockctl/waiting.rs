@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::support::{Locks, catches, descendants, done, finished, is_alive, pid, send, until};
 
 #[tokio::test]
-async fn whoever_does_not_want_to_wait_is_told_at_once() {
+async fn a_caller_that_does_not_wait_gets_its_result_immediately() {
     let locks = Locks::new();
     let (_holder, members) = locks.holder("a", &[]).await;
     for options in [&["-n"][..], &["--wait", "100ms"], &["--wait", "0s"]] {
@@ -71,7 +71,7 @@ async fn a_lock_that_is_held_for_the_command_around_is_refused_at_once() {
 }
 
 #[tokio::test]
-async fn whoever_never_had_the_lock_is_not_told_that_it_has_it() {
+async fn a_waiter_that_never_had_the_lock_is_not_reported_as_its_holder() {
     let locks = Locks::new();
     let (_holder, _) = locks.holder("a", &["--ttl", "1h"]).await;
     let waiter = locks.run("a", &["--ttl", "1h", "-w", "5s"], "true").spawn().unwrap();

@@ -171,7 +171,7 @@ async fn the_whole_group_is_gone_when_the_deadline_comes() {
 }
 
 #[tokio::test]
-async fn a_command_is_asked_before_it_is_killed() {
+async fn a_command_gets_sigterm_before_it_is_killed() {
     let left = Duration::from_secs(3);
     let mut watchdog = Watchdog::of_script("trap 'exit 3' TERM; sleep 1000 & wait", left, Duration::from_secs(10));
     watchdog.started().await;
@@ -180,7 +180,7 @@ async fn a_command_is_asked_before_it_is_killed() {
 }
 
 #[tokio::test]
-async fn everybody_is_asked_once_in_whatever_group() {
+async fn each_process_gets_one_signal_whatever_its_group() {
     let [outer, inner] = ["outer", "inner"].map(|name| format!("trap 'echo {name}' TERM; {STAY}"));
     let mut watchdog =
         Watchdog::of(&["bash", "-c", r#"set -m; sh -c "$1" & set +m; eval "$2""#, "bash", &inner, &outer]);
@@ -276,7 +276,7 @@ async fn a_command_that_ends_by_itself_leaves_only_what_has_left_the_session() {
 }
 
 #[tokio::test]
-async fn when_the_lock_is_lost_nobody_is_spared_whatever_its_session() {
+async fn a_loss_terminates_every_process_whatever_its_session() {
     for loss in ["lost", "the end of lockctl", "no extension"] {
         let mut watchdog = Watchdog::of_script(WITH_DAEMON, HOUR, HOUR);
         let (daemon, rest) = with_daemon(&mut watchdog).await;

@@ -66,7 +66,7 @@ async fn connecting_may_be_spawned() {
 }
 
 #[tokio::test]
-async fn an_unknown_scheme_is_answered_with_the_known_ones_and_no_password() {
+async fn the_error_for_an_unknown_scheme_lists_the_known_ones_and_no_password() {
     let schemes = Schemes::empty().with("one", isolated).with("two", isolated);
     let error = schemes.connect("three://me:hunter2@h").await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::InvalidConfig);

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_looks_sees_the_token_that_the_holder_has() {
+    async fn inspect_shows_the_holders_token() {
         let store = MemoryBackend::new();
         let locks = client(&store, OFFSET);
         let lock = locks.lock("a");
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lock_is_taken_away_only_from_the_token_that_was_named() {
+    async fn a_force_release_applies_only_to_the_given_token() {
         let store = MemoryBackend::new();
         let lock = client(&store, OFFSET).lock("a");
         let guard = lock.acquire().await.unwrap();

@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_asked_for_is_refused() {
+    fn a_part_that_the_backend_does_not_read_is_refused() {
         for (text, expected) in [
             ("test://me@", "invalid test URL: this backend does not accept a user"),
             ("test://:hunter2@", "this backend does not accept a password"),
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_option_is_answered_with_the_known_ones() {
+    fn the_error_for_an_unknown_option_lists_the_known_ones() {
         let url = url("test:?pol=1s");
         let mut settings = url.settings();
         assert_eq!(settings.flag("shared").unwrap(), None);

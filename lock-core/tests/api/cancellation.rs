@@ -73,7 +73,7 @@ async fn an_acquire_dropped_after_a_lost_reply_leaves_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_acquire_dropped_while_its_answer_is_late_leaves_nothing() {
+async fn an_acquire_dropped_while_its_response_is_late_leaves_nothing() {
     let locks = TestLocks::new();
     for late in [1, 2, 3] {
         let delay = || locks.delay_next(Op::TryAcquire, Duration::from_millis(late));
@@ -168,7 +168,7 @@ async fn an_acquire_dropped_during_an_outage_is_cleaned_up_when_it_is_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn min_hold_keeps_no_lock_that_nobody_was_given() {
+async fn min_hold_keeps_no_lock_that_no_caller_received() {
     let locks = TestLocks::new();
     locks.delay_next(Op::TryAcquire, Duration::from_secs(1));
     let lock = locks.client().lock("a").ttl(TTL).min_hold(TTL * 100);

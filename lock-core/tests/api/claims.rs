@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use crate::scripted::*;
 
 #[tokio::test(start_paused = true)]
-async fn a_token_that_goes_back_is_an_error_and_its_grant_is_given_back() {
+async fn a_token_that_goes_backwards_is_an_error_and_its_grant_is_released() {
     let (service, client) = Scripted::default().client();
     service.will_attempt(Ok(grant(7, TTL)));
     client.lock("a").acquire().await.unwrap().release().await.unwrap();
@@ -47,7 +47,7 @@ async fn contention_teaches_the_highest_token() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_claim_is_unsure_from_the_first_call_without_an_answer_to_its_end() {
+async fn a_claim_is_unsure_from_its_first_missing_response_to_its_end() {
     let (service, client) = Scripted::default().client();
     service.will_attempt(no_response());
     service.will_extend(Ok(Extension::extended(TTL)));
@@ -77,7 +77,7 @@ async fn a_refused_claim_leaves_nothing_to_release() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_place_of_the_last_answer_is_sent_with_the_next_call() {
+async fn the_place_of_the_last_response_is_sent_with_the_next_call() {
     let (service, client) = Scripted::default().client();
     let place = |name: &str| Place::new(name);
     service.will_attempt(Ok(Attempt::Contended(Contention::new().with_place(place("third")))));
@@ -141,7 +141,7 @@ async fn a_new_claim_after_one_that_was_granted_too_late_is_sure() {
 
 /// The first claim in a service's queue already has its token, which the client may see in another claim's response.
 #[tokio::test(start_paused = true)]
-async fn a_token_that_was_heard_as_somebody_elses_may_turn_out_to_be_ones_own() {
+async fn a_token_reported_as_another_holders_may_be_the_claims_own() {
     let (service, client) = Scripted::default().client();
     service.will_attempt(Ok(Attempt::Contended(Contention::new().with_place(Place::new("second")))));
     service.will_attempt(Ok(Attempt::Contended(Contention::new().with_token(token(5)))));

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 const TTL: Duration = Duration::from_secs(30);
 
 #[tokio::test(start_paused = true)]
-async fn closing_gives_back_what_is_held_and_ends_what_waits() {
+async fn closing_releases_held_locks_and_ends_waits() {
     let locks = TestLocks::new();
     let client = locks.client();
     let elsewhere = locks.hold_elsewhere("busy").await;
@@ -32,7 +32,7 @@ async fn closing_gives_back_what_is_held_and_ends_what_waits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn closing_tells_what_could_not_be_given_back_in_time() {
+async fn closing_returns_the_locks_that_were_not_released_in_time() {
     let locks = TestLocks::new();
     let client = locks.client();
     let guards = [client.lock("b").acquire().await.unwrap(), client.lock("a").acquire().await.unwrap()];
@@ -161,7 +161,7 @@ fn closing_does_not_wait_for_a_runtime_that_is_gone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_forced_release_happens_even_if_nobody_waits_for_it() {
+async fn a_force_release_completes_even_if_its_caller_is_cancelled() {
     let locks = TestLocks::new();
     let elsewhere = locks.hold_elsewhere("a").await;
     let client = locks.client();

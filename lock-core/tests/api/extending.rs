@@ -25,7 +25,7 @@ async fn cancel_extensions(guard: &LockGuard, number: usize) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_that_is_slow_and_still_counts_is_waited_for() {
+async fn a_slow_response_that_still_counts_is_awaited() {
     for (ttl, latency) in [(1000, 260), (1000, 400), (1000, 490), (400, 110), (30_000, 5_100), (30_000, 14_900)] {
         let locks = TestLocks::new();
         delay_extensions(&locks, Duration::from_millis(latency));
@@ -38,7 +38,7 @@ async fn an_answer_that_is_slow_and_still_counts_is_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn extensions_that_nobody_waits_for_any_more_are_not_sent() {
+async fn extensions_whose_callers_are_gone_are_not_sent() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(TTL).acquire().await.unwrap();
     delay_extensions(&locks, Duration::from_millis(400));
@@ -89,7 +89,7 @@ async fn min_hold_lasts_however_long_extensions_take() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_is_answered_even_if_an_extension_follows_during_min_hold() {
+async fn a_release_returns_even_if_an_extension_follows_during_min_hold() {
     let locks = TestLocks::new();
     let guard = Arc::new(locks.client().lock("tick").ttl(TTL).min_hold(TTL * 2).acquire().await.unwrap());
     let extending = tokio::spawn({

@@ -61,7 +61,7 @@ async fn without_extension_a_lock_is_lost_before_its_grant_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn loss_is_told_at_the_deadline_while_the_extension_hangs() {
+async fn loss_is_reported_at_the_deadline_while_the_extension_hangs() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(TTL).acquire().await.unwrap();
     locks.hang(Op::Extend);
@@ -159,7 +159,7 @@ async fn a_watch_that_always_returns_is_no_busy_loop() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_guard_frees_nobody_elses_lock() {
+async fn a_lost_guard_does_not_release_another_holders_lock() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(TTL).acquire().await.unwrap();
     locks.evict("a").await;
@@ -245,7 +245,7 @@ async fn a_suspended_machine_finds_its_lock_lost() {
 
 /// Timers stand still while a machine is suspended.
 #[tokio::test(start_paused = true)]
-async fn a_machine_that_slept_for_a_part_of_the_ttl_hears_of_the_loss_in_time() {
+async fn a_machine_that_slept_for_a_part_of_the_ttl_detects_the_loss_in_time() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(TTL).auto_extend(false).acquire().await.unwrap();
     sleep(Duration::from_secs(1)).await;
@@ -270,7 +270,7 @@ async fn a_deadline_that_moves_can_be_followed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lock_that_nobody_wants_extended_is_not_extended_by_looking_after_it() {
+async fn a_check_does_not_extend_a_lock_without_auto_extend() {
     let locks = TestLocks::new();
     for _ in 0..1000 {
         locks.fail_next(Op::Watch, ErrorKind::Unavailable);
@@ -284,7 +284,7 @@ async fn a_lock_that_nobody_wants_extended_is_not_extended_by_looking_after_it()
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_extension_a_hint_still_tells_of_an_eviction() {
+async fn without_extension_a_hint_still_reveals_an_eviction() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(TTL).auto_extend(false).acquire().await.unwrap();
     sleep(TTL / 2).await;

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::scripted::*;
 
 #[tokio::test(start_paused = true)]
-async fn a_granted_ttl_below_the_asked_one_shortens_the_lease() {
+async fn a_granted_ttl_below_the_requested_one_shortens_the_lease() {
     let (service, client) = Scripted::default().client();
     service.will_attempt(Ok(grant(1, TTL / 2)));
     let guard = client.lock("a").ttl(TTL).auto_extend(false).acquire().await.unwrap();
@@ -31,7 +31,7 @@ async fn a_grant_below_the_shortest_ttl_can_be_extended_by_the_same() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_granted_ttl_above_the_asked_one_is_reported_and_used() {
+async fn a_granted_ttl_above_the_requested_one_is_reported_and_used() {
     let (service, client) = Scripted::default().client();
     service.will_attempt(Ok(grant(1, TTL * 2)));
     let guard = client.lock("a").ttl(TTL).auto_extend(false).acquire().await.unwrap();
@@ -62,7 +62,7 @@ async fn where_the_ttl_is_fixed_a_longer_one_is_refused() {
 
 /// After a late response ZooKeeper grants only the rest of the session, and the next time all of it.
 #[tokio::test(start_paused = true)]
-async fn where_the_ttl_is_fixed_what_was_given_once_can_be_asked_for() {
+async fn where_the_ttl_is_fixed_the_granted_one_can_be_requested() {
     let (service, client) = Scripted { ttl_is_fixed: true, ..Scripted::default() }.client();
     let whole_session = TTL + Duration::from_millis(3);
     let rest_of_session = TTL - Duration::from_millis(3);
@@ -97,7 +97,7 @@ async fn what_no_backend_promises_by_default_is_unsupported() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn extensions_asked_for_in_vain_do_not_put_off_the_regular_ones() {
+async fn failed_manual_extensions_do_not_delay_the_regular_ones() {
     let (service, client) = Scripted::default().client();
     let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
     for _ in 0..100 {
@@ -143,7 +143,7 @@ async fn clean_up_goes_on_for_as_long_as_the_grant_may_live() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_belongs_to_a_session_is_given_back_however_long_it_takes() {
+async fn a_grant_that_belongs_to_a_session_is_released_however_long_it_takes() {
     let (service, client) = Scripted { grants_belong_to_a_session: true, ..Scripted::default() }.client();
     for _ in 0..200 {
         service.will_release(no_response());
@@ -217,7 +217,7 @@ async fn a_watch_made_during_an_outage_is_made_again_after_it() {
 
 /// A service that restarts breaks the watches, is briefly unavailable, and may have lost the lock.
 #[tokio::test(start_paused = true)]
-async fn a_holder_that_could_not_ask_after_a_hint_asks_again_soon_whatever_the_ttl() {
+async fn a_failed_check_after_a_hint_is_retried_soon_whatever_the_ttl() {
     let (service, client) = Scripted::default().client();
     let guard = client.lock("a").ttl(100 * TTL).acquire().await.unwrap();
     sleep(Duration::from_millis(200)).await;

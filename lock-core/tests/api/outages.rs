@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 const TTL: Duration = Duration::from_secs(30);
 
 #[tokio::test(start_paused = true)]
-async fn a_service_without_answer_is_no_contention() {
+async fn an_unresponsive_service_is_no_contention() {
     let locks = TestLocks::new();
     let client = locks.client();
     locks.hang(Op::TryAcquire);
@@ -37,7 +37,7 @@ async fn an_outage_is_waited_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_is_told_of_the_outage_that_its_head_met() {
+async fn a_follower_gets_the_outage_error_of_the_first_waiter() {
     let locks = TestLocks::new();
     let client = locks.client();
     locks.hang(Op::TryAcquire);
@@ -63,7 +63,7 @@ async fn a_refusal_ends_the_wait_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_reply_is_not_taken_for_somebody_elses_lock() {
+async fn a_lost_response_is_not_mistaken_for_contention() {
     let locks = TestLocks::new();
     locks.lose_reply(Op::TryAcquire);
     let start = Instant::now();
@@ -92,7 +92,7 @@ async fn a_grant_that_comes_after_its_own_deadline_is_not_handed_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_waiters_are_told_of_an_outage_even_during_the_first_ask() {
+async fn all_waiters_report_an_outage_even_during_the_first_request() {
     let locks = TestLocks::new();
     locks.hang(Op::TryAcquire);
     let client = locks.client();
@@ -116,7 +116,7 @@ async fn a_service_that_fell_silent_is_not_taken_for_a_holder() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_ends_in_time_even_while_a_late_grant_is_given_back() {
+async fn a_wait_ends_in_time_even_while_a_late_grant_is_released() {
     let locks = TestLocks::new();
     locks.hang(Op::Release);
     for _ in 0..9 {
@@ -174,7 +174,7 @@ async fn a_service_that_takes_its_time_is_not_one_that_is_away() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_that_ended_during_an_ask_is_over() {
+async fn a_wait_that_expires_during_a_request_ends() {
     let locks = TestLocks::new();
     let elsewhere = locks.hold_elsewhere("a").await;
     locks.hang(Op::TryAcquire);
@@ -188,7 +188,7 @@ async fn a_wait_that_ended_during_an_ask_is_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_place_in_the_queue_is_given_back_even_after_a_refusal() {
+async fn a_place_in_the_queue_is_released_even_after_a_refusal() {
     let locks = TestLocks::new();
     let elsewhere = locks.hold_elsewhere("a").await;
     let lock = locks.client().lock("a").ttl(TTL);
@@ -202,7 +202,7 @@ async fn a_place_in_the_queue_is_given_back_even_after_a_refusal() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_shortest_wait_asks_once() {
+async fn the_shortest_wait_sends_one_request() {
     let locks = TestLocks::new();
     let lock = locks.client().lock("a").wait(Duration::from_nanos(1));
     assert!(lock.acquire().await.unwrap().is_held(), "it was free, and the service responded immediately");

@@ -78,7 +78,7 @@ fn guards_move_between_threads_and_runtimes() {
 
 /// Field case A38: `main` returns while a task still holds a guard.
 #[test]
-fn a_guard_in_a_task_is_given_back_when_its_runtime_ends() {
+fn a_guard_in_a_task_is_released_when_its_runtime_ends() {
     let client = LockClient::new(MemoryBackend::new());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
     let guard = runtime.block_on(client.lock("a").acquire()).unwrap();

@@ -72,7 +72,7 @@ async fn release_waits_for_min_hold() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_whose_answer_is_lost_is_tried_again() {
+async fn a_release_whose_response_is_lost_is_retried() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(TTL).acquire().await.unwrap();
     locks.lose_reply(Op::Release);

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 const TTL: Duration = Duration::from_secs(30);
 
 #[tokio::test(start_paused = true)]
-async fn the_bodys_value_is_given_and_the_lock_given_back() {
+async fn the_bodys_value_is_returned_and_the_lock_released() {
     let locks = TestLocks::new();
     let lock = locks.client().lock("a").ttl(TTL);
     let (token, held): (FencingToken, bool) = lock

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 const TTL: Duration = Duration::from_secs(30);
 
 #[tokio::test(start_paused = true)]
-async fn a_waiter_gets_the_lock_when_it_is_given_back() {
+async fn a_waiter_acquires_the_lock_after_its_release() {
     let locks = TestLocks::new();
     let elsewhere = locks.hold_elsewhere("a").await;
     let waiter = tokio::spawn({
@@ -55,7 +55,7 @@ async fn a_wait_ends_in_time_as_timeout_and_leaves_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_of_zero_asks_once() {
+async fn a_wait_of_zero_sends_one_request() {
     let locks = TestLocks::new();
     let elsewhere = locks.hold_elsewhere("a").await;
     let lock = locks.client().lock("a").wait(Duration::ZERO);
@@ -68,7 +68,7 @@ async fn a_wait_of_zero_asks_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ten_thousand_waiters_ask_the_service_no_more_than_one_does() {
+async fn ten_thousand_waiters_send_no_more_requests_than_one_does() {
     let count_requests = async |waiters: usize| {
         let locks = TestLocks::new();
         let _elsewhere = locks.hold_elsewhere("a").await;
@@ -86,7 +86,7 @@ async fn ten_thousand_waiters_ask_the_service_no_more_than_one_does() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ten_thousand_local_waiters_get_their_turn_in_order_and_ask_once_each() {
+async fn ten_thousand_local_waiters_are_served_in_order_with_one_request_each() {
     const WAITERS: usize = 10_000;
     let locks = TestLocks::new();
     let client = locks.client();
@@ -138,7 +138,7 @@ async fn acquire_extend_and_release_take_one_round_trip_each_whatever_waits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn try_acquire_does_not_ask_while_this_client_holds() {
+async fn try_acquire_sends_no_request_while_this_client_holds() {
     let locks = TestLocks::new();
     let client = locks.client();
     let guard = client.lock("a").ttl(TTL).try_acquire().await.unwrap().unwrap();
@@ -170,7 +170,7 @@ async fn try_acquire_overtakes_the_line() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_guard_lets_the_next_in_line_ask() {
+async fn a_lost_guard_lets_the_next_waiter_send_its_request() {
     let locks = TestLocks::new();
     let client = locks.client();
     let guard = client.lock("a").ttl(TTL).acquire().await.unwrap();
@@ -207,7 +207,7 @@ async fn a_force_release_reaches_the_local_holder_and_the_next_in_line() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_that_always_returns_asks_every_fifty_milliseconds_at_most() {
+async fn a_watch_that_always_returns_causes_at_most_one_request_in_50_ms() {
     let locks = TestLocks::new();
     let elsewhere = locks.hold_elsewhere("a").await;
     for _ in 0..10_000 {
@@ -277,7 +277,7 @@ async fn what_a_holder_says_of_itself_can_be_inspected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_waiter_asks_often_enough_to_keep_its_place() {
+async fn a_waiter_polls_often_enough_to_keep_its_place() {
     let locks = TestLocks::new();
     locks.hang(Op::Watch);
     let elsewhere = locks.hold_elsewhere("a").await;

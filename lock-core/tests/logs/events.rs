@@ -60,7 +60,7 @@ impl Subscriber for Lines {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_locks_life_is_told() {
+async fn each_step_of_a_locks_life_is_logged() {
     let lines = Lines::default();
     let _collecting = tracing::subscriber::set_default(lines.clone());
     let locks = TestLocks::new();
@@ -92,7 +92,7 @@ async fn a_locks_life_is_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lock_that_was_not_acquired_is_told_with_the_reason() {
+async fn a_failed_acquisition_is_reported_with_the_reason() {
     let lines = Lines::default();
     let _collecting = tracing::subscriber::set_default(lines.clone());
     let locks = TestLocks::new();

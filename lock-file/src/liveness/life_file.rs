@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_lasts_until_its_deadline_or_its_end_and_nobody_gets_its_place() {
+    fn a_grant_excludes_others_until_its_deadline_or_its_end() {
         let directory = tempfile::tempdir().unwrap();
         let config = FileConfig::new(directory.path());
         let root = Root::open_or_create(&config).unwrap();

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_record_tells_nothing() {
+    fn a_damaged_record_yields_nothing() {
         let here = clock_id("host", "boot", 1);
         let snapshot = Snapshot {
             generation: Generation(1),

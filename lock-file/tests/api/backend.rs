@@ -51,7 +51,7 @@ async fn a_grant_ends_by_itself_and_its_extension_says_so() {
 }
 
 #[tokio::test]
-async fn a_repeated_ask_finds_its_own_grant_and_shortens_nothing() {
+async fn a_repeated_request_finds_its_own_grant_and_shortens_nothing() {
     let lab = Lab::new();
     let backend = lab.backend();
     let claim = claim("a");
@@ -82,7 +82,7 @@ async fn a_token_is_above_what_the_client_has_seen() {
 }
 
 #[tokio::test]
-async fn a_lock_taken_away_is_lost_to_its_holder_and_free_for_others() {
+async fn a_force_released_lock_is_lost_to_its_holder_and_free_for_others() {
     let lab = Lab::new();
     let backend = lab.backend();
     let first = claim("a");

@@ -215,7 +215,7 @@ async fn a_shared_directory_must_exist_and_be_sticky() {
 }
 
 #[tokio::test]
-async fn nobody_is_told_to_change_what_a_machine_relies_on() {
+async fn no_error_suggests_changing_what_a_machine_relies_on() {
     let lab = Lab::new();
     let temporary = lab.path("tmp");
     let link = lab.path("link");

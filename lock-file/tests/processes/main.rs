@@ -23,7 +23,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
 use users::{
-    a_shared_directory_with_wrong_rights_says_how_to_mend_all_of_them, share,
+    share, the_error_for_a_shared_directory_lists_every_wrong_permission,
     two_users_of_a_shared_directory_exclude_each_other,
 };
 
@@ -93,8 +93,8 @@ fn main() {
         trial_if(as_root, "two_users_raise_one_watermark", users::two_users_raise_one_watermark),
         trial_if(
             as_root,
-            "a_shared_directory_with_wrong_rights_says_how_to_mend_all_of_them",
-            a_shared_directory_with_wrong_rights_says_how_to_mend_all_of_them,
+            "the_error_for_a_shared_directory_lists_every_wrong_permission",
+            the_error_for_a_shared_directory_lists_every_wrong_permission,
         ),
         trial("a_program_that_ends_leaves_no_lock_behind", a_program_that_ends_leaves_no_lock_behind),
         trial_if(with_mount, "a_held_lock_outlives_a_full_disk", a_held_lock_outlives_a_full_disk),

@@ -48,7 +48,7 @@ pub(crate) async fn share(directory: &Path) {
     }
 }
 
-pub(crate) fn a_shared_directory_with_wrong_rights_says_how_to_mend_all_of_them() {
+pub(crate) fn the_error_for_a_shared_directory_lists_every_wrong_permission() {
     // A directory whose permissions only suit its owner, and one that only its owner uses.
     for (mode, shared) in [(0o755, true), (0o700, false)] {
         // The advice must name this directory and no other, whatever its name.

@@ -165,7 +165,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_wait_while_nobody_has_the_lock_is_an_outage() {
+    fn a_wait_while_no_client_holds_the_lock_is_an_outage() {
         let outage = |more: Vec<Line>| Verdict::of(&[one_after_the_other(), more].concat()).outage.as_millis();
         assert_eq!(outage(Vec::new()), 50);
         // A process with an earlier request waits through the whole gap, except while it is paused.
@@ -178,7 +178,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_loss_told_after_the_next_grant_is_told_too_late() {
+    fn a_loss_reported_after_the_next_grant_is_too_late() {
         let verdict =
             |notified, more: Vec<Line>| Verdict::of(&[one_after_the_other(), loss(1, notified), more].concat());
         assert_eq!(verdict(110, Vec::new()).notice_ms, Some(90));

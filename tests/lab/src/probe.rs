@@ -84,12 +84,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_may_come_in_pieces() {
+    async fn a_response_may_arrive_in_pieces() {
         assert!(succeeds_with(&["HTTP/1.0 200\r\n\r\n", "it is re", "ady"], Then::KeepOpen).await);
     }
 
     #[tokio::test]
-    async fn another_answer_is_no_success() {
+    async fn another_response_is_no_success() {
         assert!(!succeeds_with(&["still loading\r\n"], Then::Close).await);
     }
 

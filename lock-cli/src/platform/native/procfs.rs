@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proc_of_no_use_is_told_from_a_good_one() {
+    fn an_unusable_proc_is_distinguished_from_a_good_one() {
         assert!(check_proc().is_ok());
         assert!(check(7, Ok("7".into())).is_ok());
         let foreign = check(7, Ok("4711".into())).unwrap_err().to_string();

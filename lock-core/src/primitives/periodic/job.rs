@@ -12,9 +12,9 @@ use crate::{Lease, Lock, LockGuard, Result};
 
 /// A job that one of several clients runs in each period, from [`Lock::every`]. Clones stop together.
 ///
-/// By default the period is recorded before the job starts, so it runs **at most once** per period, even if it fails.
-/// That holds as long as the backend keeps mutual exclusion and does not lose the record. Periods are multiples of
-/// their length since the Unix epoch, in UTC, by this host's clock. See `docs/periodic-jobs.md`.
+/// By default the period is recorded before the job starts, so it runs **at most once** per period, even if it fails,
+/// panics or crashes. That holds as long as the backend keeps mutual exclusion and does not lose the record. Periods
+/// are multiples of their length since the Unix epoch, in UTC, by this host's clock. See `docs/periodic-jobs.md`.
 ///
 /// # Examples
 ///

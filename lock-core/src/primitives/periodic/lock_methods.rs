@@ -84,7 +84,7 @@ impl Lock {
     /// Like `every(period).record_on_success().run_once(body)`. Prefer [`every`](Self::every).
     ///
     /// The result of `body` is inside the `Option`, so **`succeed_once_per(..).await?;` discards its error without a
-    /// warning.**
+    /// warning.** The job can run again after a crash, so it must be idempotent.
     ///
     /// # Errors
     ///

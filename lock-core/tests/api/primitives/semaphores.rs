@@ -140,7 +140,7 @@ async fn waiters_are_served_in_order_and_only_the_first_tries_the_slots() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_timeout_is_told_from_an_outage() {
+async fn a_timeout_is_distinguished_from_an_outage() {
     let locks = TestLocks::new();
     let _held = fill(&locks, 2).await;
     let semaphore = locks.client().semaphore("gpu", 2).wait(SECOND * 10);

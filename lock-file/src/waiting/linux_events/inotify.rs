@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn every_kind_of_change_is_told() {
+    async fn every_kind_of_change_is_reported() {
         let temporary = tempfile::tempdir().unwrap();
         let watched = temporary.path().join("watched");
         let one = temporary.path().join("one");
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_directory_that_is_not_there_is_told_at_once() {
+    async fn a_missing_directory_is_reported_immediately() {
         let directory = tempfile::tempdir().unwrap();
         assert_eq!(
             Changes::default().subscribe(&directory.path().join("none")).unwrap_err().kind(),

@@ -63,7 +63,7 @@ fn main() -> ExitCode {
         scripts::locks_that_are_held_for_too_long_are_found,
         scripts::the_steps_of_a_migration_run,
         scripts::fencing_tokens_go_on_rising_after_a_move,
-        scripts::a_lock_is_taken_away_from_the_holder_that_was_seen,
+        scripts::a_force_release_applies_to_the_holder_that_was_seen,
         structure::the_guide_and_the_reference_stay_short,
         structure::every_backends_page_has_the_same_sections,
         structure::only_the_compatibility_page_names_older_releases,

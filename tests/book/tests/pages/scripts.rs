@@ -126,7 +126,7 @@ pub(crate) async fn fencing_tokens_go_on_rising_after_a_move() {
     assert!(token("--config locks.toml").await > old);
 }
 
-pub(crate) async fn a_lock_is_taken_away_from_the_holder_that_was_seen() {
+pub(crate) async fn a_force_release_applies_to_the_holder_that_was_seen() {
     let terminal = Terminal::for_code("").await;
     let force_release = only("operations.md", "Force-releasing a lock", "sh");
     let holder = |token: &str| {

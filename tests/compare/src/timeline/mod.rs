@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn the_picture_of_a_paused_holder_answers_by_itself() {
+    fn the_picture_of_a_paused_holder_needs_no_other_text() {
         let report = Report::published();
         let cells: Vec<_> = report.cells.iter().filter(|cell| cell.scenario == "S1").collect();
         assert!(cells.len() > 5, "{cells:?}");

@@ -18,7 +18,7 @@ fn processes_in(directory: &Path) -> usize {
     processes.filter(|runs_in| runs_in.starts_with(directory)).count()
 }
 
-pub(crate) async fn whoever_interrupts_it_finds_nothing_left() {
+pub(crate) async fn an_interrupted_run_leaves_nothing_behind() {
     // All processes of the run start in this directory, and write their files to it.
     let directory = TempDir::new().unwrap();
     let mut command = Command::new(PROGRAM);

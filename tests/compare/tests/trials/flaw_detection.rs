@@ -57,7 +57,7 @@ pub(crate) async fn a_deadline_that_counts_from_the_reply_lets_two_in() {
     assert_breaks(&run_trial(scenario("S2"), flawed(DEADLINE_FROM_RESPONSE)).await, &[Rule::OneHolder]);
 }
 
-pub(crate) async fn a_release_without_a_look_lets_two_in() {
+pub(crate) async fn a_release_without_a_check_allows_two_holders() {
     let late_release = custom_scenario(|testbed| {
         Box::pin(async move {
             let [late, second, third] = testbed.workers().await?;
@@ -102,7 +102,7 @@ pub(crate) async fn a_client_that_leaves_no_mark_leaves_a_ghost() {
     assert_breaks(&run_trial(scenario("S8"), deployment("redis-counter")).await, &[Rule::NoGhost]);
 }
 
-pub(crate) async fn a_watch_over_the_lease_that_can_be_blocked_tells_too_late() {
+pub(crate) async fn a_watch_over_the_lease_that_can_be_blocked_reports_too_late() {
     let busy = custom_scenario(|testbed| {
         Box::pin(async move {
             let [busy, next] = testbed.workers().await?;

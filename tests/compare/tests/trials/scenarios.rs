@@ -47,7 +47,7 @@ pub(crate) async fn a_request_that_arrives_late_leaves_nothing() {
     assert_kept(&run_trial(scenario("S8"), deployment("redis")).await, &[Rule::OneHolder, Rule::NoGhost]);
 }
 
-pub(crate) async fn two_holders_after_a_crash_are_told_apart_by_their_tokens() {
+pub(crate) async fn two_holders_after_a_crash_are_distinguished_by_their_tokens() {
     assert_fenced(&run_trial(scenario("S9"), deployment("redis")).await);
 }
 

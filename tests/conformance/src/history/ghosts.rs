@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_with_the_same_token_are_told_apart_by_their_owners() {
+    fn readers_with_the_same_token_are_distinguished_by_their_owners() {
         let grant = Event { owner: Some("released".into()), ..Event::new(at(10), 1 << u32::BITS, name(), granted()) };
         let mut lines = op(&[(20, What::Releases), (25, What::Released)]);
         lines.push(grant.into());

@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 use crate::support::{Client, ManualServer, relay, with_timeout};
 
 #[tokio::test]
-async fn a_black_hole_tells_nobody_of_anything_and_gives_all_back() {
+async fn a_black_hole_forwards_nothing_and_delivers_everything_when_it_ends() {
     let (server, relay) = ManualServer::new().await;
     let mut first = Client::connect(&relay).await;
     let mut first_served = server.accept().await;

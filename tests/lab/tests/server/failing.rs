@@ -22,7 +22,7 @@ fn fake_redis(port: &Port) -> tokio::task::JoinHandle<()> {
     })
 }
 
-pub(crate) async fn a_port_that_somebody_took_is_replaced_by_another() {
+pub(crate) async fn a_port_that_is_in_use_is_replaced_by_another() {
     let occupied = RefCell::new(Vec::new());
     let server = Server::start(|port| {
         if occupied.borrow().len() < 2 {

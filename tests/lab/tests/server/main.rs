@@ -22,8 +22,8 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let tests = tests![
-        running::a_started_server_answers_and_its_directory_is_its_own,
-        running::a_stopped_server_accepts_and_answers_once_it_is_continued,
+        running::a_started_server_responds_and_has_its_own_directory,
+        running::a_stopped_server_accepts_and_responds_once_it_is_continued,
         running::a_stopped_server_can_be_killed,
         running::a_killed_server_comes_back_with_its_data,
         running::a_server_that_still_loads_its_data_is_not_ready,
@@ -33,8 +33,8 @@ fn main() -> ExitCode {
         running::the_files_of_a_setup_are_there_at_each_start,
         running::servers_that_know_each_other_are_started_together,
         running::none_of_several_is_waited_for_when_one_has_ended,
-        running::a_server_behind_a_relay_answers,
-        failing::a_port_that_somebody_took_is_replaced_by_another,
+        running::a_server_behind_a_relay_responds,
+        failing::a_port_that_is_in_use_is_replaced_by_another,
         failing::a_port_that_was_taken_while_the_server_was_down_is_an_error,
         failing::the_port_of_a_server_that_is_down_is_not_given_away,
         failing::a_missing_program_is_an_error_that_names_its_package,

@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 
 use crate::support::{Connection, NIL, ProcessWatcher, SH, assert_response};
 
-pub(crate) async fn a_started_server_answers_and_its_directory_is_its_own() {
+pub(crate) async fn a_started_server_responds_and_has_its_own_directory() {
     let server = Server::start(redis).await.unwrap();
     let other = Server::start(redis).await.unwrap();
     assert_response(&server, "SET k v", "+OK\r\n").await;
@@ -22,7 +22,7 @@ pub(crate) async fn a_started_server_answers_and_its_directory_is_its_own() {
     assert!(other.directory().exists());
 }
 
-pub(crate) async fn a_stopped_server_accepts_and_answers_once_it_is_continued() {
+pub(crate) async fn a_stopped_server_accepts_and_responds_once_it_is_continued() {
     let server = Server::start(redis).await.unwrap();
     for _ in 0..3 {
         server.stop().unwrap();
@@ -129,7 +129,7 @@ pub(crate) async fn none_of_several_is_waited_for_when_one_has_ended() {
     assert_eq!(error.to_string(), "sh exited before it was ready (exit status: 3); last output:\n  no");
 }
 
-pub(crate) async fn a_server_behind_a_relay_answers() {
+pub(crate) async fn a_server_behind_a_relay_responds() {
     let server = Server::start(redis).await.unwrap();
     let relay = Relay::to(server.address()).await.unwrap();
     let mut connection = Connection(TcpStream::connect(relay.address()).await.unwrap());
