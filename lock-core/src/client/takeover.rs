@@ -42,7 +42,7 @@ pub(crate) async fn take_over(locks: &[Lock], guards: Vec<LockGuard>, attempts: 
     let client = &locks[0].client;
     let Some(delay) = client.capabilities().takeover_delay else { return Ok(guards) };
     let deadline = if let Attempts::Until(deadline) = attempts { deadline } else { client.context().clock.now() };
-    let mut granted = Vec::new();
+    let mut granted = Vec::with_capacity(locks.len());
     for (lock, guard) in locks.iter().zip(guards) {
         granted.push(GrantedLock { lock: lock.clone(), guard, deadline });
     }
