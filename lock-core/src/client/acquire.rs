@@ -88,7 +88,7 @@ impl Lock {
         async move { lock.request(Attempts::UnlessHeldLocally).await }
     }
 
-    /// Acquires the lock, waiting for at most `wait`. Returns `None` if it is still held by then.
+    /// Acquires the lock, waiting for at most `wait`. Returns `None` if it is still held after that time.
     ///
     /// # Errors
     ///
@@ -134,7 +134,7 @@ impl Lock {
         self.options.wait.map_or(NEVER, |wait| self.client.context().clock.now() + wait)
     }
 
-    /// Returns the error for a refusal with a wait of zero.
+    /// Returns the `Timeout` error for a caller that has a wait of zero and found the lock held.
     pub(crate) fn refusal(&self) -> Error {
         let name = match self.valid_name() {
             Ok(name) => name,
@@ -154,13 +154,16 @@ impl Lock {
         outcome
     }
 
-    /// Starts an acquisition immediately. Until its guard is [received](LockGuard::receive), `min_hold` does not apply,
-    /// and the metrics count only its requests. A guard for the application also needs [`with_takeover`].
+    /// Starts an acquisition immediately, and returns a future for a guard that the application does not have yet.
+    ///
+    /// Until that guard is [received](LockGuard::receive), `min_hold` does not apply, and the metrics count only the
+    /// requests of the acquisition. If the guard is meant for the application, call this through [`with_takeover`].
     pub(crate) fn reserve(&self, attempts: Attempts) -> impl Future<Output = Result<Option<LockGuard>>> + Send + use<> {
         self.reserve_with(attempts, None)
     }
 
-    /// Like [`reserve`](Self::reserve). If `ticket` is set, a wait starts from its position in the client's queue.
+    /// Like [`reserve`](Self::reserve). If `ticket` is set, a wait starts from the ticket's position in the client's
+    /// queue.
     pub(crate) fn reserve_with(
         &self,
         attempts: Attempts,
@@ -170,7 +173,8 @@ impl Lock {
         let context = Arc::clone(self.client.context());
         async move {
             if spawned.as_ref().is_err_and(Error::is_retryable) {
-                // A caller that retries without a backoff must not block its runtime.
+                // This error is returned without waiting. Yield now and then, so that a caller that retries in a loop
+                // without a backoff does not block its runtime.
                 consume_budget().await;
             }
             let Some(receiver) = spawned? else { return Ok(None) };
@@ -193,7 +197,8 @@ impl Lock {
         self.options.check(self.client.capabilities())
     }
 
-    /// Returns `None` if no request is needed to know that the lock is held.
+    /// Spawns the keeper task that acquires and holds the lock, and returns the receiver for the outcome. Returns
+    /// `None`, and spawns nothing, if `attempts` is `UnlessHeldLocally` and this client holds a conflicting lock.
     fn spawn_keeper(&self, attempts: Attempts, ticket: Option<Ticket>) -> Result<Option<oneshot::Receiver<Outcome>>> {
         let name = self.valid_name()?;
         let context = Arc::clone(self.client.context());
@@ -223,7 +228,8 @@ impl Lock {
             follows_response: self.options.follows_response,
             retries_until,
         };
-        // With a takeover delay, the lock's own options apply only after it.
+        // With a takeover delay, the keeper starts with the default hold options. The takeover applies the lock's own
+        // hold options once the delay has ended.
         let has_delay = context.settings.capabilities.takeover_delay.is_some();
         let hold = if has_delay { HoldOptions::default() } else { self.options.hold };
         let lifecycle = Lifecycle::new(claim, &context.settings.capabilities, options, hold);

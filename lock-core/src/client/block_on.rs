@@ -35,24 +35,30 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> Result<T> {
     }
 }
 
-/// Returns whether this is outside a runtime, in `spawn_blocking` or in `block_in_place`. tokio has no query for that.
+/// Returns whether this thread may block, which it may outside a runtime, in `spawn_blocking` and in `block_in_place`.
+/// tokio has no API that reports this, so this function combines several indirect checks.
 fn may_block() -> bool {
     let Ok(runtime) = Handle::try_current() else { return true };
-    // Under `Runtime::enter`, this may be the only thread that could drive the runtime.
+    // The thread is in the context of a current-thread runtime but not in a task, as under `Runtime::enter`. It may be
+    // the only thread that could drive the runtime, so it must not block.
     if runtime.runtime_flavor() == RuntimeFlavor::CurrentThread && task::try_id().is_none() {
         return false;
     }
     !has_task_budget() && !is_on_scheduler() && tokio_permits_blocking()
 }
 
-/// Applies tokio's own check, which is exact but panics. It comes last, for async code that has neither a budget nor a
-/// scheduler: the `block_on` of a multi-thread runtime, in `unconstrained` or in the same poll as a `block_in_place`.
+/// Applies tokio's own check, which is exact but reports async code by panicking.
+///
+/// Because of that panic, this check comes last. It catches the async code that has neither a task budget nor a
+/// scheduler. Such code runs in the `block_on` of a multi-thread runtime, either inside `unconstrained` or in the same
+/// poll as a `block_in_place`.
 fn tokio_permits_blocking() -> bool {
     let (_, closed) = oneshot::channel::<()>();
     cfg!(panic = "abort") || catch_unwind(AssertUnwindSafe(|| closed.blocking_recv())).is_ok()
 }
 
-/// Returns whether the cooperative scheduling budget, a `u8`, can be used up. It leaves the budget unchanged.
+/// Returns whether tokio's cooperative scheduling budget limits this thread. The budget is a `u8`, so 256 steps use it
+/// up if there is one. The budget is restored afterwards.
 fn has_task_budget() -> bool {
     let mut context = Context::from_waker(Waker::noop());
     let _restore_on_drop = coop::poll_proceed(&mut context);
@@ -65,7 +71,8 @@ fn has_task_budget() -> bool {
     false
 }
 
-/// Returns whether this thread runs a scheduler, which defers the wakeup of a task that yields.
+/// Returns whether this thread runs a tokio scheduler. A scheduler defers the wakeup of a task that yields, whereas
+/// without a scheduler `yield_now` wakes the task immediately.
 fn is_on_scheduler() -> bool {
     let signal = Signal::new();
     let waker = Waker::from(Arc::clone(&signal));

@@ -118,8 +118,11 @@ impl LockGuard {
         block_on(self.extend(ttl))?
     }
 
-    /// A worker that drops its tasks at shutdown does not look like async code. But if a task's destructor blocked on
-    /// a keeper in the same runtime, the worker would never get to cancel that keeper.
+    /// Fails if the client runs on the application's runtime, and the current runtime is shutting down.
+    ///
+    /// During shutdown, a worker thread drops its tasks, and `block_on` does not recognize their destructors as async
+    /// code. If such a destructor blocked on a keeper in the same runtime, it would hang, because the worker would
+    /// never get to cancel that keeper.
     pub(crate) fn check_runtime(&self) -> Result<()> {
         let Ok(runtime) = Handle::try_current() else { return Ok(()) };
         if !self.context.is_on_external_runtime {

@@ -40,7 +40,8 @@ impl LockClientBuilder {
         }
     }
 
-    /// Returns a builder for the backend that `join` makes of both backends, with the longer of their timeouts.
+    /// Combines two builders into one, whose backend is the result of `join` on their two backends. Each timeout is the
+    /// longer of the two, and all other settings come from `self`.
     pub(crate) fn combine(
         self,
         other: Self,
@@ -54,14 +55,16 @@ impl LockClientBuilder {
         }
     }
 
-    /// Returns the builder for an operator's client, which copies takeover marks and so must not write its own.
+    /// Removes the takeover delay. The client with which an operator switches a migration copies takeover marks, so it
+    /// must not write marks of its own.
     pub(crate) fn without_takeover_delay(self) -> Self {
         Self { takeover_delay: None, ..self }
     }
 
-    /// Sets how long a call waits for each response of the service. An extension is limited by its lease instead.
+    /// Sets how long a call waits for each response of the service. An extension does not use this timeout: it waits
+    /// for as long as its lease lasts.
     ///
-    /// The default is 5 s, which is longer than a leader election after a crash in etcd or ZooKeeper, and short enough
+    /// The default is 5 s: long enough to outlast an etcd or ZooKeeper leader election after a crash, and short enough
     /// for several attempts within the default TTL.
     #[must_use]
     pub fn op_timeout(mut self, op_timeout: Duration) -> Self {
@@ -145,19 +148,20 @@ impl LockClientBuilder {
 
     /// Keeps mutual exclusion if the service ends a grant early, as after a clock jump or a force-release.
     ///
-    /// If the previous holder of a lock did not release it, the next one waits for that holder's `delay` on its own
-    /// monotonic clock. **This time does not count towards the [`wait`](crate::Lock::wait)**, and even
-    /// [`try_acquire`](crate::Lock::try_acquire) waits for it. Otherwise a program that gives up and exits could never
-    /// acquire the lock again. If the future is dropped, the client completes the delay in the background.
+    /// If the previous holder of a lock did not release it, the next holder waits for the previous holder's `delay`,
+    /// measured on the next holder's monotonic clock. **This time does not count towards the
+    /// [`wait`](crate::Lock::wait)**, and even [`try_acquire`](crate::Lock::try_acquire) waits for it. If the time did
+    /// count, a program that times out and exits would start the delay anew on each run, and could never acquire the
+    /// lock again. If the future is dropped, the client completes the delay in the background.
     ///
-    /// All clients of a lock need a delay, though not the same one. It is also their maximum TTL. Each acquisition
-    /// sends more requests, each lock name leaves a watermark, and shared locks are not supported. See
-    /// `docs/takeover-delay.md`.
+    /// All clients of a lock need a delay, though not the same one. A client's delay is also its maximum TTL. With a
+    /// delay, each acquisition sends more requests, each lock name leaves a watermark, and shared locks are not
+    /// supported. See `docs/takeover-delay.md`.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::InvalidConfig`] if the backend has no watermarks, or `delay` is below its minimum TTL or above 24
-    /// hours.
+    /// [`ErrorKind::InvalidConfig`] if the backend has no watermarks, or `delay` is below the backend's minimum TTL or
+    /// above 24 hours.
     ///
     /// # Examples
     ///
@@ -209,7 +213,8 @@ impl LockClientBuilder {
         self
     }
 
-    /// Returns the backend's guarantees and limits, as a [`takeover_delay`](Self::takeover_delay) changes them.
+    /// Returns the backend's guarantees and limits, adjusted for the [`takeover_delay`](Self::takeover_delay) if one is
+    /// set.
     pub fn capabilities(&self) -> Capabilities {
         let backend = self.backend.capabilities().normalized();
         match self.takeover_delay {
@@ -218,7 +223,7 @@ impl LockClientBuilder {
         }
     }
 
-    /// Checks the TTL, the label and the timeouts. Without this check, an invalid one fails the first acquisition.
+    /// Checks the TTL, the label and the timeouts. Without this check, an invalid setting fails the first acquisition.
     ///
     /// # Errors
     ///
@@ -242,8 +247,11 @@ impl LockClientBuilder {
         self.backend
     }
 
-    /// Builds the client, without connecting. With the `metrics` feature, it records to the recorder that is installed
-    /// now, unless it has lock names as labels.
+    /// Builds the client, without connecting.
+    ///
+    /// With the `metrics` feature, the client records to the recorder that is installed when this method is called. The
+    /// exception is a client with `lock_name_labels`, which uses the recorder that is installed when each lock is
+    /// created.
     pub fn build(mut self) -> LockClient {
         let timeouts = Timeouts::new(self.op_timeout, self.connect_timeout);
         self.backend.set_timeouts(timeouts);

@@ -27,8 +27,9 @@ use crate::{
 /// holds the lock until the process exits or [`max_hold`](crate::Lock::max_hold) is reached.
 ///
 /// On Linux with glibc, a process whose main thread has used locks waits up to 1 s at exit for the releases of dropped
-/// guards. That covers neither `min_hold` nor a client [on your runtime](crate::LockClientBuilder::on_runtime). To be
-/// sure on every platform, call [`LockClient::close`](crate::LockClient::close).
+/// guards. The process does not wait for a release that `min_hold` delays, or for a client [on your
+/// runtime](crate::LockClientBuilder::on_runtime). To release the locks reliably on every platform, call
+/// [`LockClient::close`](crate::LockClient::close).
 ///
 /// # Examples
 ///
@@ -48,7 +49,7 @@ use crate::{
 pub struct LockGuard {
     lease: Arc<Lease>,
     pub(super) context: Arc<ClientContext>,
-    /// Saves the check of the process ID, a system call, when a released guard is dropped.
+    /// Set once a release was requested. `drop` then skips its check of the process ID, which is a system call.
     was_released: AtomicBool,
 }
 
@@ -174,7 +175,8 @@ impl LockGuard {
         let capabilities = &self.context.settings.capabilities;
         let remaining = self.remaining();
         let name = lease.name();
-        // A busy service may have granted less than its own minimum, and less than remains of the previous grant.
+        // The current TTL is always allowed. But a busy service may have granted a TTL that is below its own minimum,
+        // or below the time that remains of the previous grant. Raise such a TTL, so that it passes the checks below.
         let ttl = if ttl == lease.ttl() { ttl.max(capabilities.ttl_min).max(remaining) } else { ttl };
         check_ttl(ttl, capabilities)?;
         if !lease.is_held() {
@@ -199,7 +201,7 @@ impl LockGuard {
         self.request_extension(self.ttl().max(self.context.settings.capabilities.ttl_min)).await
     }
 
-    /// Applies `options` from now on, to a lock that was acquired with the default ones.
+    /// Applies `options` from now on, to a lock that was acquired with the default hold options.
     pub(super) async fn set_hold_options(&self, options: HoldOptions) {
         if options != HoldOptions::default() {
             let (sender, done) = oneshot::channel();
@@ -210,22 +212,23 @@ impl LockGuard {
 
     async fn request_extension(&self, ttl: Duration) -> Result<()> {
         let (reply, response) = oneshot::channel();
-        // If the keeper has ended, this drops `reply`.
+        // If the keeper has ended, `send` drops `reply`, so the wait below fails immediately.
         self.lease.commands.send(Command::Extend { ttl, reply });
         response.await.unwrap_or_else(|_| Err(self.lease.ended_error()))
     }
 
     /// Releases the lock, and checks that the lease lasted until then. Use it at the end of the protected work.
     ///
-    /// With [`min_hold`](crate::Lock::min_hold) it waits for that time. If the lease expires during that wait, that is
-    /// not an error. A grant that is gone is one, since it may have gone during the work.
+    /// With [`min_hold`](crate::Lock::min_hold), this method waits until that time has elapsed. It is not an error if
+    /// the lease expires during that wait. It is an error if the service no longer has the grant, since the grant may
+    /// have been lost during the work.
     ///
     /// # Errors
     ///
     /// - [`Lost`](ErrorKind::Lost) if the lease ended early, or the service no longer had the grant. Another client may
     ///   have held the lock during the work.
-    /// - Otherwise as for [`release`](Self::release). The lease then lasted by the local clock, so the work need not be
-    ///   repeated.
+    /// - Otherwise as for [`release`](Self::release). After any of those errors, the lease did last until the release
+    ///   by the local clock, so the work need not be repeated.
     ///
     /// # Cancel safety
     ///
@@ -320,7 +323,8 @@ impl LockGuard {
     /// because the lease was lost or the keeper has ended.
     fn request_release(&self) -> Result<Option<oneshot::Receiver<Result<Release>>>> {
         self.context.check_process()?;
-        // Before the lease ends, which wakes the keeper: it must know by then that a caller waits for the response.
+        // Queue the command before ending the lease. Ending the lease wakes the keeper, which must know by then that a
+        // caller waits for the response.
         let (reply, response) = oneshot::channel();
         let is_queued = self.lease.commands.push(Command::Release { reply });
         self.was_released.store(true, Ordering::Relaxed);
@@ -347,9 +351,9 @@ impl Deref for LockGuard {
 
 impl Drop for LockGuard {
     fn drop(&mut self) {
-        // A fork has no keeper to notify, and the lease's mutexes may be locked there.
+        // Do nothing in a forked process: it has no keeper to notify, and the lease's mutexes may be locked there.
         if !*self.was_released.get_mut() && self.context.is_same_process() {
-            // Here and not in the keeper, so that the lease never counts as held after the drop.
+            // End the lease here and not in the keeper, so that the lease never counts as held after the drop.
             self.lease.end(End::Released);
         }
     }

@@ -29,7 +29,7 @@ use crate::{FencingToken, Holder, LockClient, LockName, Mode, Release, Result};
 #[must_use = "a lock does nothing until it is acquired"]
 pub struct Lock {
     pub(crate) client: LockClient,
-    /// The error is the invalid name.
+    /// `Ok` holds a valid name. `Err` holds an invalid name as it was passed in.
     name: Result<LockName, String>,
     pub(crate) options: LockOptions,
     pub(crate) metrics: Metrics,
@@ -56,18 +56,18 @@ impl Lock {
         self.options.mode
     }
 
-    /// Returns another lock with the same options and metrics.
+    /// Returns a lock with another name and the same options and metrics.
     pub(crate) fn renamed(&self, name: String) -> Self {
         Self { name: LockName::from_ref(&name).map_err(|_| name), ..self.clone() }
     }
 
-    /// Also counts the lock's holds in the gauge of `role`.
+    /// Returns this lock with metrics that also count its holds in the gauge of `role`.
     pub(crate) fn in_role(self, role: Role) -> Self {
         let metrics = self.client.context().metrics.in_role(&self.metrics, role, self.name.as_ref().ok());
         Self { metrics, ..self }
     }
 
-    /// Returns the name. An invalid one is parsed again, to produce its error.
+    /// Returns the name if it is valid. An invalid name is parsed again, to produce the error.
     pub(crate) fn valid_name(&self) -> Result<LockName> {
         self.name.clone().or_else(LockName::new)
     }
@@ -105,8 +105,8 @@ impl Lock {
 
     /// Sets the TTL: how long the service keeps a grant that is not extended.
     ///
-    /// The TTL determines how long a crashed holder blocks other clients, and a live holder survives an outage of up
-    /// to half of it. The default is the client's TTL, which is 30 s unless configured: long enough for a brief outage,
+    /// The TTL determines how long a crashed holder blocks other clients. A live holder survives an outage of up to
+    /// half the TTL. The default is the client's TTL, which is 30 s unless configured: long enough for a brief outage,
     /// and short enough for prompt recovery from a crash.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.options.ttl = Some(ttl);
@@ -118,7 +118,8 @@ impl Lock {
     /// The default is the client's wait, which is unlimited unless configured. With a wait of zero, the client makes a
     /// single attempt, which is limited only by the timeout for each response.
     ///
-    /// With a [takeover delay](crate::LockClientBuilder::takeover_delay), it limits only the wait for the grant.
+    /// With a [takeover delay](crate::LockClientBuilder::takeover_delay), this timeout limits only the wait for the
+    /// grant, and not the delay that follows the grant.
     pub fn wait(mut self, wait: Duration) -> Self {
         self.options.wait = Some(wait);
         self
@@ -160,8 +161,8 @@ impl Lock {
         self
     }
 
-    /// Returns the current holder, or `None` if the lock is not held. Of several [holders](Self::holders), it returns
-    /// the one with the lowest fencing token.
+    /// Returns the current holder, or `None` if the lock is not held. If there are several [holders](Self::holders), it
+    /// returns the one with the lowest fencing token.
     ///
     /// # Errors
     ///
@@ -227,13 +228,13 @@ impl Lock {
 
     /// Returns the clients that wait in the service's queue for this lock, first to last.
     ///
-    /// A waiter has no token. Redis and Redlock store only its owner ID and mode, and Redlock's readers do not queue.
-    /// MySQL and Kubernetes store the first 16 waiters.
-    /// Tasks that wait behind another task of the same client have not reached the service, and are not included.
+    /// A waiter has no token. Redis and Redlock store only a waiter's owner ID and mode, and Redlock's readers do not
+    /// queue. MySQL and Kubernetes store the first 16 waiters. Tasks that wait behind another task of the same client
+    /// have not reached the service, and are not included.
     ///
     /// # Errors
     ///
-    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the backend cannot list them. Otherwise as for
+    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the backend cannot list waiters. Otherwise as for
     /// [`inspect`](Self::inspect).
     ///
     /// # Cancel safety
@@ -258,6 +259,7 @@ impl Lock {
             let name = lock.valid_name()?;
             let mut queue = lock.client.call_backend(async move |backend| backend.queued_claims(&name).await).await?;
             if !queue.is_empty() {
+                // The service's queue can include the current holders, which are not waiters.
                 let holders = lock.holders().await?;
                 queue.retain(|claim| holders.iter().all(|holder| holder.owner != claim.owner));
             }
@@ -303,6 +305,7 @@ impl Lock {
             client
                 .call_backend(async move |backend| {
                     let released = backend.force_release(&name, only).await;
+                    // If this client is a holder, make it check its grant now, so that it detects the loss.
                     queues.verify(&name);
                     released
                 })

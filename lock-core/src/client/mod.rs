@@ -130,7 +130,8 @@ impl LockClient {
     /// once, as in [`Lock::inspect`].
     ///
     /// The result is not a snapshot: locks may change during the listing. The
-    /// [`op_timeout`](LockClientBuilder::op_timeout) applies to each step, not to the whole listing.
+    /// [`op_timeout`](LockClientBuilder::op_timeout) applies to each step of the listing, such as reading one page, and
+    /// not to the whole listing.
     ///
     /// # Errors
     ///
@@ -165,7 +166,8 @@ impl LockClient {
         async move { client.collect_pages(read_page).await }
     }
 
-    /// Reads a whole listing. `read_page` receives the cursor.
+    /// Reads all pages of a listing. `read_page` receives the cursor from the previous page, or `None` for the first
+    /// page.
     pub(crate) async fn collect_pages<T: Send + 'static, F: Future<Output = Result<Page<T>>> + Send + 'static>(
         &self,
         read_page: impl Fn(Arc<dyn Backend>, Option<LockName>) -> F,
@@ -266,7 +268,8 @@ impl LockClient {
         }
     }
 
-    /// Names something that an idle client should not have, for the simulation.
+    /// Describes a piece of state that an idle client should have cleaned up, or returns `None` if there is none. The
+    /// simulation uses this to detect leaks.
     #[cfg(feature = "test-util")]
     #[doc(hidden)]
     pub fn leftover(&self) -> Option<&'static str> {
@@ -293,7 +296,8 @@ impl LockClient {
         Arc::ptr_eq(&self.inner, &other.inner)
     }
 
-    /// Runs a call of the backend in the background. It times out unless it ends or reports progress in time.
+    /// Runs a call of the backend in the background. The call times out if it goes too long without either completing
+    /// or reporting progress.
     pub(crate) async fn call_backend<T: Send + 'static, F>(&self, call: impl FnOnce(Arc<dyn Backend>) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>> + Send + 'static,
@@ -310,6 +314,7 @@ impl LockClient {
                 tokio::select! {
                     biased;
                     result = context.service.admin_call(&mut call) => break result,
+                    // Progress restarts the timeout, unless the client is closed or the caller has gone.
                     () = progress.reported.notified() => match context.check_open() {
                         Err(error) => break Err(error),
                         Ok(()) if reply.is_closed() => return,

@@ -5,11 +5,11 @@ use crate::base::excerpt;
 use crate::lease::HoldOptions;
 use crate::{Capabilities, Error, ErrorKind, Mode, Result};
 
-/// Long enough to survive a short outage of service or network, and short enough that a crashed holder does not block
-/// the others for long.
+/// The default TTL. It is long enough to survive a short outage of the service or the network, and short enough that a
+/// crashed holder does not block the others for long.
 const TTL: Duration = Duration::from_secs(30);
 
-/// The longest label, in bytes: it is stored with every grant.
+/// The maximum length of a label, in bytes. It is limited because the label is stored with every grant.
 pub(crate) const LABEL_MAX: usize = 256;
 
 /// How a lock is to be acquired and held. `None` means the default.
@@ -18,13 +18,15 @@ pub(crate) struct LockOptions {
     pub(crate) mode: Mode,
     pub(crate) ttl: Option<Duration>,
     pub(crate) wait: Option<Duration>,
+    /// Whether the first request may outlast the wait.
     pub(crate) finishes_first_attempt: bool,
+    /// Whether a short-lived error is retried for the client's retry period, even if the wait is shorter.
     pub(crate) retries_short_lived_errors: bool,
-    /// Whether the service has just responded to the same caller. A wait that ends during the first request is then a
-    /// timeout, and not an outage.
+    /// Whether the service has just responded to the same caller. If so, the service is known to be available, and a
+    /// wait that ends during the first request fails with `Timeout` instead of `Unavailable`.
     pub(crate) follows_response: bool,
     pub(crate) label: Option<String>,
-    /// Selects the record of a periodic job.
+    /// The name of a periodic job, which selects the record of its last period.
     pub(crate) job: Option<Arc<str>>,
     pub(crate) hold: HoldOptions,
 }

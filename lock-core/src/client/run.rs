@@ -13,8 +13,8 @@ impl Lock {
     /// Acquires the lock, runs `body`, and releases the lock. If the lock is lost, the body's future is dropped.
     ///
     /// If the body finishes under a valid lease, its value is returned even if the release fails. If it panics, the
-    /// lock is released and the panic resumes. With [`min_hold`](Self::min_hold), both happen after that time. A loss
-    /// does not stop tasks that the body has spawned.
+    /// lock is released and the panic resumes. With [`min_hold`](Self::min_hold), the value is returned, or the panic
+    /// resumes, only after that time. A loss does not stop tasks that the body has spawned.
     ///
     /// # Errors
     ///
@@ -56,7 +56,8 @@ enum Finished<T> {
     Panicked(Box<dyn Any + Send>),
 }
 
-/// Runs `body` while all `guards` are held, and then releases them. After a loss, the caller has to drop them.
+/// Runs `body` while all `guards` are held, and then releases them. If a lock is lost before the body finishes, this
+/// returns an error without releasing the guards, and the caller has to drop them.
 pub(crate) async fn run_under<B: Future>(
     guards: &[LockGuard],
     delays_release: bool,
@@ -66,8 +67,8 @@ pub(crate) async fn run_under<B: Future>(
         let mut body = pin!(body());
         let mut losses = Vec::from_iter(guards.iter().map(LockGuard::lost));
         poll_fn(|cx| {
-            if let Some(lost) = losses.iter_mut().position(|lost| Pin::new(lost).poll(cx).is_ready()) {
-                return Poll::Ready(Err(guards[lost].ended_error()));
+            if let Some(index) = losses.iter_mut().position(|loss| Pin::new(loss).poll(cx).is_ready()) {
+                return Poll::Ready(Err(guards[index].ended_error()));
             }
             match catch_unwind(AssertUnwindSafe(|| body.as_mut().poll(cx))) {
                 Ok(Poll::Pending) => Poll::Pending,
@@ -80,17 +81,19 @@ pub(crate) async fn run_under<B: Future>(
         })
         .await?
     };
-    // The work is done, and a failed release is logged and retried in the background.
+    // Ignore the results: the work is done, and a failed release is logged and retried in the background.
     LockGuard::release_all(guards).await;
     let value = match finished {
         Finished::Returned(value) => value,
         Finished::Panicked(panic) => resume_unwind(panic),
     };
     for guard in guards {
-        // The client may have noticed a loss between the check above and the start of the release. Only a missing
-        // grant can be older than that check.
+        // The client may have noticed a loss after the `check_not_lost` above and before the start of the release. Such
+        // a loss counts only if the grant was gone, because that may have happened while the body ran. Any other kind
+        // of loss happened after the body had finished.
         let was_gone_before_release = guard.loss() == Some(LossReason::Gone);
-        // A delayed release cannot show whether the loss came before or after the end of the body.
+        // The release itself may also find the grant gone. That does not count if `min_hold` delayed the release, since
+        // the grant may then have been lost after the end of the body.
         if was_gone_before_release || (!delays_release && guard.was_gone_at_release()) {
             return Err(guard.ended_error());
         }

@@ -14,7 +14,8 @@ use crate::{BootTime, Error, ErrorKind, Lease, Lock, LockGuard, Result};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 
-/// Completes the grant that `reserve` returns for `lock`. If it is lost meanwhile, a wait starts again.
+/// Acquires `lock` with `reserve`, and then runs the takeover if the client has a takeover delay. If the grant is lost
+/// during the takeover and the caller's wait has not ended, this acquires the lock again.
 pub(crate) async fn with_takeover<F: Future<Output = Result<Option<LockGuard>>>>(
     lock: &Lock,
     attempts: Attempts,
@@ -33,11 +34,15 @@ pub(crate) async fn with_takeover<F: Future<Output = Result<Option<LockGuard>>>>
     }
 }
 
-/// Returns the `guards` of `locks` once no earlier holder has a lease. Their delays run concurrently. It fails with
-/// `Lost` only if the caller has enough time left to start again.
+/// Runs the takeover for `locks`, and returns their `guards` once no earlier holder can still have a lease. The delays
+/// of all locks run concurrently.
+///
+/// If a grant is lost meanwhile, the error is `Lost` while the caller still has time to start again, and `Unavailable`
+/// after the caller's deadline.
 ///
 /// If the future is dropped, the takeover is completed in the background, and the locks are then released. Otherwise
-/// callers that always give up early would never get past an open mark.
+/// callers that always give up early would never wait out the delay for an open mark (a mark that shows that the
+/// previous holder did not release the lock).
 pub(crate) async fn take_over(locks: &[Lock], guards: Vec<LockGuard>, attempts: Attempts) -> Result<Vec<LockGuard>> {
     let client = &locks[0].client;
     let Some(delay) = client.capabilities().takeover_delay else { return Ok(guards) };
@@ -59,12 +64,13 @@ pub(crate) async fn take_over(locks: &[Lock], guards: Vec<LockGuard>, attempts: 
     }
 }
 
-/// Waits for the previous holders of all `locks`, opens their marks, and applies their own hold options.
+/// Waits for the previous holders of all `locks`, opens their marks, and applies each lock's hold options.
 async fn complete(locks: Vec<GrantedLock>, delay: Duration) -> Result<Vec<LockGuard>> {
     let client = &locks[0].lock.client;
     let successor = Successor { delay, clock: &client.context().clock, listener: client.inner.takeover_listener };
     let seen = try_join_all(locks.iter().map(|lock| successor.wait_for_predecessor(lock))).await?;
-    // All run to their end, since one that is cancelled would leave its mark open.
+    // Use `join_all` and not `try_join_all`: if one failure cancelled the other calls, they would leave their marks
+    // open.
     let opened = join_all(locks.iter().zip(seen).map(|(lock, seen)| successor.open_mark(lock, seen))).await;
     for result in opened {
         result?;
@@ -82,8 +88,9 @@ struct GrantedLock {
 }
 
 impl GrantedLock {
-    /// Retries `request` while the lease lasts, until the deadline or for as long as the lock retries short-lived
-    /// errors.
+    /// Retries `request` after retryable errors, until the caller's deadline or the loss of the lease. With
+    /// `retries_short_lived_errors`, the retries continue for at least the client's retry period, even past the
+    /// deadline.
     async fn retry<T, F: Future<Output = Result<T>>>(&self, request: impl Fn() -> F) -> Result<T> {
         let context = self.lock.client.context();
         let clock = &context.clock;
@@ -97,8 +104,8 @@ impl GrantedLock {
                 Err(error) if error.is_retryable() => error,
                 response => return response,
             };
-            let backoff = jitter(backoff.advance(), fastrand::f32());
-            let retry_at = clock.now() + error.retry_delay(backoff).max(backoff);
+            let own_delay = jitter(backoff.advance(), fastrand::f32());
+            let retry_at = clock.now() + error.retry_delay(own_delay).max(own_delay);
             tokio::select! {
                 biased;
                 _ = self.guard.lost() => return Err(self.guard.ended_error()),

@@ -35,7 +35,7 @@ impl LockClient {
         }
     }
 
-    /// Sleeps on the client's runtime. It fails when the client is closed.
+    /// Sleeps on the client's runtime. The sleep fails if the client is closed before or during it.
     pub(crate) async fn sleep(&self, duration: Duration) -> Result<()> {
         let sleep = async move {
             tokio::time::sleep(duration).await;

@@ -1,12 +1,15 @@
 //! Acquires, extends and releases a lock on both services.
 //!
 //! A client acquires the old service's lock and then the new one's, in this order in every phase. It then reads the
-//! record, and confirms both grants. So no other client has held the lock since that read, and every later holder reads
-//! the same record or a newer one. A model in `tests/models` checks this.
+//! record, and confirms both grants. The confirmation proves that no other client has held the lock since that read, so
+//! every later holder reads the same record or a newer one. A model in `tests/models` checks this.
 //!
-//! After any error the core replaces the claim. Otherwise a claim could keep the new service's lock while it waits for
-//! the old one's, and deadlock with another. A client with swapped URLs does exactly that, so the correctly
-//! configured client detects the deadlock and releases its lock.
+//! After any error, the lock's keeper replaces the claim with a new one, which starts again at the old service.
+//! Otherwise a claim could keep the new service's lock while it waits for the old service's lock, and deadlock with
+//! another claim.
+//!
+//! A client whose two URLs are swapped does acquire the locks in that opposite order. The correctly configured client
+//! detects the resulting deadlock, and releases its lock.
 use std::time::Duration;
 
 use futures_util::future::{join, try_join};
@@ -35,7 +38,8 @@ impl Services {
     pub(super) async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
         let mut state = State::of(claim);
         if let Step::Contended(contention) = self.acquire_on(&self.old, &mut state.old, claim).await? {
-            // Otherwise an outage of the new service would look like contention.
+            // Probe the new service by reading the record. Otherwise its outage would go unnoticed while the lock is
+            // held, and would look like contention.
             let probe = self.new.raise_watermark(&self.id.name, 0).await;
             probe.map_err(|error| if claim.may_queue { error.with_possible_effect() } else { error })?;
             return Ok(refusal(claim, &state, contention));
@@ -51,7 +55,8 @@ impl Services {
                 }
                 Ok(refusal(claim, &state, contention))
             }
-            // This leaves the core nothing to clean up on a service that is down.
+            // The claim is certainly not on the new service. Release it on the old one, and return the error as having
+            // had no effect, so that the keeper does not try to clean up on a service that is down.
             Err(error) if error.had_no_effect() && !may_be_on_new => {
                 self.release_old(claim, &state).await?;
                 Err(error)
@@ -64,7 +69,8 @@ impl Services {
     async fn acquire_on(&self, service: &Service, state: &mut Option<ServiceState>, claim: &Claim) -> Result<Step> {
         let state = state.get_or_insert_with(|| {
             let highest = service.highest_tokens.get(&claim.name);
-            // After an earlier request, the highest token may be the claim's own.
+            // A new grant must have a token above the highest one seen. But if an earlier request of this claim may
+            // have taken effect, the highest token may be the claim's own, so require nothing then.
             let above = if claim.unsure { None } else { highest };
             ServiceState { above, ..ServiceState::default() }
         });
@@ -94,7 +100,7 @@ impl Services {
         }
     }
 
-    /// Returns whether a holder on the new service waits for the old one's lock, which this claim holds.
+    /// Returns whether a holder on the new service waits for the lock on the old service, which this claim holds.
     async fn is_deadlocked(&self, claim: &Claim) -> bool {
         let holders = self.new.call(|backend| backend.holders(&claim.name));
         let queue = self.old.call(|backend| backend.queued_claims(&claim.name));
@@ -103,7 +109,7 @@ impl Services {
         conflicting.any(|holder| queue.iter().any(|queued| queued.owner == holder.owner))
     }
 
-    /// Chooses the token of a claim that both services have granted.
+    /// Chooses the token of a claim that both services have granted, and then confirms both grants by an extension.
     async fn grant(&self, claim: &Claim, state: State) -> Result<Grant> {
         let record = self.id.record(self.raise_watermark(&self.id.name, 0).await?);
         let token_on_active = match record.active() {
@@ -111,7 +117,7 @@ impl Services {
             Side::New => state.new.as_ref().and_then(|new| new.token),
         };
         let token = match claim.token {
-            Some(first) => first,
+            Some(already_chosen) => already_chosen,
             None => record.token(token_on_active.expect("both services have granted it"))?,
         };
         token.check_rise(claim.above)?;
@@ -121,7 +127,8 @@ impl Services {
         }
     }
 
-    /// Returns as soon as either grant is known to be lost, even if the other service is unresponsive.
+    /// Extends the grants on both services. Returns as soon as either grant is known to be lost, even if the other
+    /// service is unresponsive.
     pub(super) async fn extend(&self, claim: &Claim, state: State) -> Result<Extension> {
         let old = self.extend_on(&self.old, state.old, claim);
         let new = self.extend_on(&self.new, state.new, claim);
@@ -134,8 +141,9 @@ impl Services {
         Ok(Extension::extended_at(old.ttl.min(new.ttl), state.to_place()))
     }
 
-    /// Extends the grant on one service. A failed request is the inner error, so that only a lost grant makes
-    /// `try_join` cancel the request to the other service.
+    /// Extends the grant on one service. The outer error means that the grant is lost, and the inner error means that
+    /// the request failed. They are separate so that only a lost grant makes `try_join` cancel the request to the other
+    /// service.
     async fn extend_on(
         &self,
         service: &Service,
@@ -152,10 +160,11 @@ impl Services {
         Ok(response)
     }
 
-    /// Releases concurrently, so that a service that is down does not delay the other.
+    /// Releases the lock on both services concurrently, so that a service that is down does not delay the other.
     pub(super) async fn release(&self, claim: &Claim) -> Result<Release> {
         let state = State::of(claim);
-        if state.old.is_some() && state.new.is_none() && !claim.unsure {
+        let is_only_on_old = state.old.is_some() && state.new.is_none() && !claim.unsure;
+        if is_only_on_old {
             return self.release_old(claim, &state).await;
         }
         let Pair { old, new } = state.claims(claim, &self.id);
@@ -174,13 +183,14 @@ impl Services {
     }
 }
 
-/// The token of a refusal is dropped, since it may be from the inactive service.
+/// Returns the response for a claim that one service has refused. It omits the token in `contention`, since that token
+/// may be from the inactive service.
 fn refusal(claim: &Claim, state: &State, contention: Contention) -> Attempt {
     let place = if claim.may_queue { Some(state.to_place()) } else { None };
     Attempt::Contended(Contention { retry_after: contention.retry_after, token: None, place })
 }
 
-/// Returns both values, or an error. Of two errors, it prefers a retryable one.
+/// Returns both values, or an error. If both are errors, it prefers a retryable one.
 fn combine<T>(old: Result<T>, new: Result<T>) -> Result<Pair<T>> {
     match (old, new) {
         (Ok(old), Ok(new)) => Ok(Pair { old, new }),

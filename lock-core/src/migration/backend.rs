@@ -55,17 +55,17 @@ impl Backend for MigrationBackend {
     async fn watch(&self, claim: &Claim, what: Watching) {
         let state = State::of(claim);
         let claims = state.claims(claim, &self.services.id);
-        let old = |what| self.services.old.backend.watch(&claims.old, what);
-        let new = || self.services.new.backend.watch(&claims.new, what);
+        let watch_old = |what| self.services.old.backend.watch(&claims.old, what);
+        let watch_new = || self.services.new.backend.watch(&claims.new, what);
         if what == Watching::Grant || state.new.is_some() {
             // The claim holds the old service's lock, and either holds or waits for the new one's.
-            select(old(Watching::Grant), new()).await;
+            select(watch_old(Watching::Grant), watch_new()).await;
         } else if state.old.is_some() {
             // The claim waits for the old service's lock.
-            old(what).await;
+            watch_old(what).await;
         } else {
-            // A semaphore waits for a slot to be free.
-            join(old(what), new()).await;
+            // The claim has sent no request: a semaphore uses it to wait for a slot to be free on both services.
+            join(watch_old(what), watch_new()).await;
         }
     }
 
@@ -76,6 +76,8 @@ impl Backend for MigrationBackend {
         if let Some(seen) = seen
             && seen.only_on == Some(other.role)
         {
+            // The holder is only on the inactive service, so watch it there. If it has already gone, return
+            // immediately.
             let Ok(stored) = other.backend.inspect(name).await else { return pending().await };
             if stored.as_ref().is_some_and(|stored| stored.owner == seen.owner) {
                 other.backend.watch_holder(name, stored.as_ref()).await;
@@ -141,7 +143,7 @@ impl Backend for MigrationBackend {
     }
 
     fn server_addresses(&self) -> Vec<String> {
-        // The one that `unresponsive_service` names, or else both.
+        // Return the addresses of the unresponsive service if there is one, and otherwise those of both services.
         let unresponsive = self.services.unresponsive();
         let services =
             self.services.both().into_iter().filter(|service| unresponsive.is_none_or(|role| role == service.role));

@@ -18,7 +18,8 @@ pub(super) fn weaker(old: &Capabilities, new: &Capabilities) -> Capabilities {
     both.ttl_max = old.ttl_max.min(new.ttl_max);
     both.default_ttl_limit = old.default_ttl_limit.into_iter().chain(new.default_ttl_limit).min();
     both.ttl_change = common(old.ttl_change, new.ttl_change, TtlChange::Fixed);
-    // Tokens also depend on the record, which one of the services has to keep.
+    // Fencing tokens also depend on the migration's record. So the fencing guarantee holds only if at least one service
+    // keeps the record across a restart.
     if old.restart.max(new.restart) >= Restart::TokensNoHolders {
         both.fencing = common(old.fencing, new.fencing, Fencing::BestEffort);
     }
@@ -41,6 +42,7 @@ pub(super) fn weaker(old: &Capabilities, new: &Capabilities) -> Capabilities {
     both
 }
 
+/// Returns the value if both services have the same one, and `weakest` otherwise.
 fn common<T: PartialEq>(old: T, new: T, weakest: T) -> T {
     if old == new { old } else { weakest }
 }

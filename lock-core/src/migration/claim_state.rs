@@ -1,4 +1,4 @@
-//! A claim's state on both services, which the core keeps as its [`Place`].
+//! A claim's state on both services, which is encoded in the claim's [`Place`] between requests.
 use super::pair::Pair;
 use super::record::Id;
 use crate::{Claim, FencingToken, Place};
@@ -19,7 +19,8 @@ impl ServiceState {
         claim
     }
 
-    /// Appends the token, `above`, and the length of the place plus 1, followed by the place. Zero encodes `None`.
+    /// Appends three numbers and then the bytes of the place. The numbers are `token`, `above`, and the length of the
+    /// place plus 1. In each of them, zero encodes `None`.
     fn write(&self, bytes: &mut Vec<u8>) {
         let place = self.place.as_ref().map(Place::as_bytes);
         let token = self.token.map_or(0, FencingToken::as_u64);
@@ -58,7 +59,10 @@ pub(super) struct State {
 impl State {
     pub(super) fn of(claim: &Claim) -> Self {
         let mut bytes = claim.place.as_ref().map_or(&[][..], Place::as_bytes);
-        Self { old: ServiceState::read(&mut bytes), new: ServiceState::read(&mut bytes) }
+        // Each `read` consumes its part of `bytes`, so the order matters.
+        let old = ServiceState::read(&mut bytes);
+        let new = ServiceState::read(&mut bytes);
+        Self { old, new }
     }
 
     /// Returns the claim as the old and the new service know it.

@@ -1,7 +1,8 @@
 //! Compares the two copies of a migration's record.
 //!
-//! They differ if a switch was interrupted, if a service has lost its data, or if the switch was made with another
-//! service of the same kind. The stored data does not show which, so only the operator can choose the remedy.
+//! They differ if a switch was interrupted, if a service has lost its data, or if the switch was made between one of
+//! these services and a third service of the same kind as the other. The stored data does not show which cause applies,
+//! so only the operator can choose the remedy.
 use std::cmp::Ordering;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::pair::{Pair, Side};
 use super::record::{Id, Phase, Record};
 use crate::{Finding, Result};
 
-/// How long a switch in progress has to write its second copy.
+/// How long to wait before reading differing copies again, so that a switch in progress can write its second copy.
 const WRITE_TIME: Duration = Duration::from_millis(200);
 
 /// The records of the old and the new service.
@@ -63,7 +64,8 @@ impl Copies {
         Some(Finding::warning("migration", found, consequence, remedy))
     }
 
-    /// Returns the warning for a client, whose first acquire repairs the other copy.
+    /// Returns the warning for a client, if the copies differ. Its remedy differs from the operator's, because the
+    /// client's first acquire repairs the copy that is behind.
     pub(super) fn warning_for_client(self, id: &Id) -> Option<Finding> {
         let remedy = "this client follows that record, and copies it; if the switch was only a rehearsal, give all \
                       other clients this configuration now, since fenced resources reject their tokens";

@@ -1,7 +1,7 @@
 //! Compares a configuration with the records of other migrations, and discards such a record.
 //!
-//! A switch copies all records to its target, and the next migration begins with the offset of the last one. So a
-//! service's records form chains, and the end of a chain shows where the locks are now.
+//! A switch copies all records to its target, and the next migration begins with the offset at which the previous one
+//! ended. So the offsets link a service's records into chains, and the end of a chain shows where the locks are now.
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -11,7 +11,7 @@ use super::pair::Side;
 use super::record::{Id, Phase, Record};
 use crate::{Error, ErrorKind, Finding, LockClient, LockName, Result};
 
-/// On Redis, listing the records scans the whole database.
+/// The timeout for reading the records. That can take long on Redis, where listing them scans the whole database.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The migrations that a service has records of.
@@ -20,7 +20,8 @@ pub(super) struct History {
 }
 
 impl History {
-    /// The error is a note, since a client needs no permission to list.
+    /// Reads the records of all migrations from the client's service. A failure is returned as a finding that is only a
+    /// note, since a client works without the permission to list.
     pub(super) async fn read(client: &LockClient) -> Result<Self, Finding> {
         let read = async {
             let ids = client.list_watermarks().await?.into_iter().filter_map(|name| Id::parse(&name));
@@ -62,8 +63,10 @@ impl History {
         ))
     }
 
-    /// Warns if a client that uses only this service, which is of this `kind`, would not continue the recorded tokens.
+    /// Checks a client that uses only this service, with this `token_offset`. Warns if its tokens would not continue
+    /// from those of the recorded migrations. `kind` is the kind of the service, such as `redis`.
     pub(super) fn check_offset(&self, kind: &str, token_offset: u64) -> Option<Finding> {
+        // Whether that migration has moved the locks from this kind of service to another kind.
         let has_left = |id: &Id, record: Record| {
             let kinds = id.kinds();
             let active = record.active();
@@ -75,11 +78,11 @@ impl History {
         }
         let (id, record) = switched.next_back()?;
         let service = record.active().role();
-        let active = id.kinds()[record.active()];
+        let active_kind = id.kinds()[record.active()];
         Some(Finding::warning(
             "migration",
             format!(
-                "the record {} says that clients use the {service} ({active}) with token_offset {}, but this \
+                "the record {} says that clients use the {service} ({active_kind}) with token_offset {}, but this \
                  configuration has {kind} and token_offset {token_offset}",
                 id.name, record.offset
             ),
@@ -92,16 +95,18 @@ impl History {
         ))
     }
 
-    /// Warns if both services have the record of a migration in the opposite direction of `own`.
+    /// Warns if both services have the record of a migration in the opposite direction of `own`. `other` is the history
+    /// of the other service.
     pub(super) fn check_direction(&self, other: &Self, own: &Id) -> Option<Finding> {
         let own_kinds = own.kinds();
         let (id, record) = self.chain_ends().find(|(id, record)| {
             let kinds = id.kinds();
             let has_swapped_kinds = kinds.old == own_kinds.new && kinds.new == own_kinds.old;
-            // Between services of one kind, only the offset shows that this migration begins where that one ended.
+            // If both services are of one kind, the kinds do not show the direction. The only evidence is then the
+            // offset, which shows whether `own` begins where the recorded migration ended.
             let begins_at_its_end = record.phase() == Phase::Switched && record.offset == own.token_offset;
             let is_opposite = has_swapped_kinds && (own_kinds.old != own_kinds.new || begins_at_its_end);
-            is_opposite && other.records.iter().any(|(other, _)| other.name == id.name)
+            is_opposite && other.records.iter().any(|(other_id, _)| other_id.name == id.name)
         })?;
         let remedy = if record.switches == 0 {
             format!("give all clients one order; if that migration was a mistake, run {}", id.discard_command())
@@ -137,12 +142,15 @@ pub async fn check_history(client: &LockClient, kind: &str, token_offset: u64) -
     }
 }
 
-/// Deletes the record `name` from the services of a configuration, and returns whether one had it.
+/// Deletes the record `name` from the services of a configuration, and returns whether any of them had it.
 ///
 /// # Errors
 ///
-/// [`InvalidConfig`](ErrorKind::InvalidConfig) if its switch appears to be in use: both services have it, or the
-/// configuration has its `token_offset`. A client that has followed a deleted copy restores it from its other service.
+/// [`InvalidConfig`](ErrorKind::InvalidConfig) if the recorded switch appears to be in use, because both services
+/// record it, or because the configuration has the switch's `token_offset`.
+///
+/// The deletion may not last: a client that has already followed the deleted copy restores it from the client's other
+/// service.
 pub async fn discard(clients: &[LockClient], token_offset: u64, name: &LockName) -> Result<bool> {
     let Some(id) = Id::parse(name) else {
         let message = format!("invalid record {name:?}: expected a name such as lockctl/migration/redis-etcd/0");

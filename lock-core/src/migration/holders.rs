@@ -20,7 +20,8 @@ impl Services {
         Ok(self.merge(found.map(Vec::from_iter), record))
     }
 
-    /// Returns the new service's queue first: a client joins it only after the old service has granted its claim.
+    /// Returns the queued claims of both services. Those of the new service come first, because they are further ahead:
+    /// a client joins the new service's queue only after the old service has granted its claim.
     pub(super) async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
         let Pair { old, new: mut queue } = self.on_both(|backend| backend.queued_claims(name)).await?;
         for claim in old {
@@ -46,7 +47,8 @@ impl Services {
         Ok(Page { items: by_name.into_keys().collect(), next })
     }
 
-    /// Ends each grant by its own token. Otherwise the second release could hit the next holder.
+    /// Force-releases the lock on both services. Each request names the token of the grant that it is to end. Otherwise
+    /// the request to the second service could end the grant of the next holder.
     pub(super) async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let (found, record) = try_join(self.on_both(|backend| backend.holders(name)), self.read_record()).await?;
         let selected_owner = match only {
@@ -73,8 +75,10 @@ impl Services {
         Ok(release)
     }
 
-    /// Returns the holder that has `token` in the current phase, or that received it in an earlier one.
+    /// Returns the owner ID of the holder that has `token` in the current phase, or that received it in an earlier
+    /// phase.
     fn owner_of<'a>(&self, token: FencingToken, found: &'a Pair<Vec<Holder>>, record: Record) -> Option<&'a String> {
+        // The offset that would turn this holder's stored token into `token`.
         let offset_of = |holder: &Holder| token.as_u64().checked_sub(holder.token?.as_u64());
         let initial_record = self.id.record(0);
         for phase in [record, initial_record] {
@@ -82,8 +86,10 @@ impl Services {
                 return Some(&holder.owner);
             }
         }
-        // The token may be from the new service, before a rollback overwrote that service's offset. The offset was a
-        // multiple of the margin. If it is close to one of the old service's offsets, the token is from there instead.
+        // After a rollback, `token` may date from the time when the new service was active. The rollback has
+        // overwritten the offset of that time, so all that is known is that it was a multiple of `MARGIN`. Accept a
+        // holder on the new service whose token differs from `token` by such a multiple. But reject a difference that
+        // is close to one of the old service's offsets, because `token` is then from the old service.
         let is_after_rollback = record.switches == 2;
         if !is_after_rollback {
             return None;
@@ -99,7 +105,8 @@ impl Services {
     /// Returns the active service's holders, and then those that block the lock only on the other service.
     fn merge(&self, found: Pair<Vec<Holder>>, record: Record) -> Vec<Holder> {
         let Pair { mut old, new } = found;
-        // A client holds the old service's lock while it waits for a holder that uses only the new one.
+        // A migrating client holds the old service's lock while it waits for a holder that uses only the new service.
+        // Such a client is still a waiter, so do not list it as a holder.
         if let Some(outsider) = new.iter().find(|holder| !self.id.is_marked(holder)) {
             let is_waiting = |holder: &Holder| self.id.is_marked(holder) && outsider.mode.conflicts_with(holder.mode);
             old.retain(|holder| !is_waiting(holder));
@@ -122,10 +129,12 @@ impl Services {
         for mut other in others {
             let is_marked = self.id.unmark(&mut other);
             if is_marked && has_migrating_holder {
-                // Otherwise each hand-off could show two holders.
+                // Omit a migrating client that has only the inactive service's lock. Otherwise each hand-off between
+                // two migrating clients could show two holders.
                 continue;
             }
-            // The offset of the other service is known only while that is the old one, after one switch.
+            // Converting the token needs the inactive service's offset. That offset is known only after exactly one
+            // switch, when the inactive service is the old one and still has its configured offset.
             let token = match other.token {
                 Some(token) if !is_marked && record.switches == 1 => self.id.record(0).token(token).ok(),
                 _ => None,
@@ -139,7 +148,8 @@ impl Services {
 /// The items of the old and the new service, by name.
 type ByName<T> = BTreeMap<LockName, Pair<Vec<T>>>;
 
-/// Returns the items up to the end of the shorter page, and the cursor for the rest.
+/// Merges a page from each service. Returns the items up to the lower of the two cursors, and that cursor. Later items
+/// are left for the next page, since one service has not listed their names yet.
 fn merge_pages<T>(pages: Pair<Page<T>>, name: impl Fn(&T) -> &LockName) -> (ByName<T>, Option<LockName>) {
     let next = [&pages.old, &pages.new].into_iter().filter_map(|page| page.next.clone()).min();
     let mut by_name = ByName::new();

@@ -1,8 +1,9 @@
 //! Moves clients from one lock service to another while they keep running. See `docs/migration.md`.
 //!
 //! No fixed sequence of configurations keeps fencing tokens increasing: all clients have to change from one service's
-//! tokens to the other's at the same instant. So a migrating client holds each lock on both services, and reads from a
-//! shared `record` whose token it is to use. `acquire` has that protocol, and `switch` changes the record.
+//! tokens to the other's at the same instant. So a migrating client holds each lock on both services, and a shared
+//! record says which service's token the client has to use. The module `record` defines that record, `acquire`
+//! implements the protocol, and `switch` changes the record.
 //!
 //! `lock-config` and lockctl use this module through `unstable::migration`.
 

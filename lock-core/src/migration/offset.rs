@@ -1,12 +1,17 @@
 //! Computes the `token_offset` for a move to another service.
 use crate::{Error, ErrorKind, FencingToken, Result};
 
-/// By how much the old service's tokens may increase until the last lock has moved, or may already exceed the token of
-/// a trial lock. Redis counts that many microseconds in 11 days. If each name has its own tokens, one name would have to
-/// be acquired a thousand times a second for 30 years. Every offset is a multiple of it.
+/// The safety margin between the tokens of the two services. Every offset is a multiple of it.
+///
+/// The margin covers two things. The old service's tokens keep increasing until the last lock has moved, and some of
+/// them may already exceed the token of the trial lock from which the offset is computed.
+///
+/// Redis's tokens count microseconds, so they take 11 days to use up the margin. On a service where each name has its
+/// own tokens, one name would have to be acquired a thousand times a second for 30 years.
 pub(super) const MARGIN: u64 = 1_000_000_000_000;
 
-/// Returns an offset that lifts `new` and all later tokens above `old` and all that may still follow it.
+/// Returns an offset that lifts the new service's tokens, from `new` on, above the old service's token `old` and above
+/// all tokens that the old service may still issue during the move.
 ///
 /// # Errors
 ///

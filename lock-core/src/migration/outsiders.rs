@@ -1,8 +1,10 @@
 //! Finds the clients that hold or wait for a lock on only one of the two services.
 //!
-//! A claim without the migration's marker is from such a client. Two other kinds are only suspects, and count if they
-//! last for a second: a holder that has the marker but only one grant, and a waiter whose label the service does not
-//! store.
+//! A migrating client puts a marker in the label of each claim, so a claim without the marker is from an outsider. Two
+//! other kinds of claim are only suspects, and are reported only if they are still there after a second:
+//!
+//! - a holder that has the marker, but has a grant on only one service
+//! - a waiter whose label the service does not store
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -26,13 +28,13 @@ const OWN_LOCKS: [&str; 2] = ["lockctl/migration", "lockctl/token-offset"];
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Outsiders {
-    /// Their claims.
+    /// The claims of the outsiders.
     pub claims: Vec<Outsider>,
-    /// Why a service that has held locks has not shown their waiters.
+    /// Set if a service could not list the waiters of a held lock. `claims` may then lack some waiters.
     pub waiters_error: Option<Error>,
 }
 
-/// A claim of a client that does not have the migration's configuration, or may not.
+/// A claim of a client that certainly or possibly lacks the migration's configuration.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Outsider {
@@ -65,12 +67,13 @@ impl Outsider {
 pub(super) async fn find(clients: &Clients, id: &Id) -> Result<Outsiders> {
     let mut listed = clients.on_both(async |client| client.list("").await).await?;
     for side in Side::BOTH {
-        // Each namespace has its own migration.
+        // Ignore our own locks, and those in namespaces, since each namespace has its own migration.
         listed[side].retain(|holder| !is_own_lock(&holder.name) && !is_in_namespace(&holder.name));
     }
     let names = BTreeSet::from_iter(listed.old.iter().chain(&listed.new).map(|holder| holder.name.clone()));
     let mut found = read_locks(clients, id, names).await?;
-    // A short job may have released its lock since.
+    // Also report the unmarked holders from the listing. A short job may have released its lock since the listing, in
+    // which case `read_locks` has missed it.
     for (side, holders) in listed.with_sides() {
         let service = side.position();
         for claim in holders {
@@ -94,7 +97,8 @@ pub(super) async fn find(clients: &Clients, id: &Id) -> Result<Outsiders> {
     Ok(found)
 }
 
-/// Every client acquires a test lock on each service when it connects, whatever its configuration is.
+/// Returns whether `name` is one of lockctl's own locks or a trial lock. A trial lock does not indicate an outsider:
+/// every client acquires one on each service when it connects, regardless of its configuration.
 fn is_own_lock(name: &LockName) -> bool {
     let digits = name.as_str().strip_prefix(TRIAL_PREFIX).and_then(|rest| rest.split(' ').next());
     OWN_LOCKS.contains(&name.as_str()) || digits.is_some_and(|digits| digits.parse::<OwnerId>().is_ok())
@@ -120,7 +124,8 @@ async fn read_lock(clients: &Clients, id: &Id, name: LockName) -> Result<Outside
             continue;
         }
         let service = side.position();
-        // A client keeps the old service's lock while it waits for an outsider on the new one.
+        // A migrating client keeps the old service's lock while it waits for an outsider on the new service. It then
+        // has only one grant, but still follows the protocol.
         let is_blocked = side == Side::Old && has_outsider_on_new;
         for mut claim in holders[side].iter().cloned() {
             let is_marked = id.unmark(&mut claim);

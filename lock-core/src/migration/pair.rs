@@ -1,7 +1,8 @@
 //! Names for the two services of a migration, and for values of which each service has one.
 use std::ops::{Index, IndexMut};
 
-/// One of the two services. It does not change with the phase: after a rollback, the old service is active again.
+/// One of the two services. A service keeps its side in every phase, so `Old` does not mean inactive: after a rollback,
+/// the old service is active again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     /// The service in `url`.

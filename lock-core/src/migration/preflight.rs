@@ -10,7 +10,8 @@ use crate::backend::TRIAL_PREFIX;
 use crate::client::Checks;
 use crate::{Attempt, Claim, Error, ErrorKind, Finding, Level, LockName, Result, TtlPer, report_progress};
 
-/// How many names the test lock can have. Some backends keep data for each name that was ever locked.
+/// How many names the trial lock can have. The number is limited because some backends keep data for each name that was
+/// ever locked.
 const TRIAL_NAMES: u8 = 64;
 
 /// Checks both services, and then the migration. The quick checks write no record.
@@ -24,7 +25,7 @@ pub(super) async fn run(services: &Services, ttl: Duration, checks: Checks) -> V
     let is_quick = matches!(checks, Checks::Quick);
     match are_one_service(services, ttl).await {
         Ok(false) => {}
-        // Locks do not need the permission to inspect.
+        // The comparison inspects a lock. A client can use locks without that permission, so the quick checks pass.
         Err(error) if is_quick && error.kind() == ErrorKind::Denied => {}
         Err(error) => {
             findings.push(refusal(error));
@@ -35,6 +36,7 @@ pub(super) async fn run(services: &Services, ttl: Duration, checks: Checks) -> V
             return findings;
         }
     }
+    // The quick checks only read the record, by raising it to 0. The full checks also test that it can be written.
     let to = if is_quick { 0 } else { NO_SWITCH };
     let id = &services.id;
     match copies::read(id, || services.on_both(|backend| backend.raise_watermark(&id.name, to))).await {
@@ -43,7 +45,7 @@ pub(super) async fn run(services: &Services, ttl: Duration, checks: Checks) -> V
             let good = || Finding::good("migration", copies.latest().phase().to_string());
             findings.push(copies.warning(id).unwrap_or_else(good));
         }
-        // The first acquire reports it.
+        // The quick checks ignore this error, since the client's first acquire will report it.
         Err(_) if is_quick => {}
         Err(error) => {
             findings.push(Finding::refused("migration", error, "let this client read and write watermarks on both"));
@@ -76,7 +78,8 @@ async fn check_service(service: &Service, ttl: Duration, checks: Checks) -> Vec<
     named.collect()
 }
 
-/// Returns whether a grant on the old service is also visible on the new one.
+/// Returns whether the two URLs name the same service, by checking whether a trial lock on the old service is also
+/// visible on the new one.
 async fn are_one_service(services: &Services, ttl: Duration) -> Result<bool> {
     let claim = acquire_trial(&services.old, ttl).await?;
     let seen = services.new.call(|backend| backend.inspect(&claim.name)).await;
@@ -92,7 +95,7 @@ async fn acquire_trial(service: &Service, ttl: Duration) -> Result<Claim> {
     for number in (first..TRIAL_NAMES).chain(0..first) {
         let mut claim = Claim::on_trial();
         claim.name = LockName::new(format!("{TRIAL_PREFIX}{number:032x}"))?;
-        // Another TTL would need a second session.
+        // If TTLs belong to sessions, use the client's TTL, since any other TTL would need a second session.
         claim.ttl = if capabilities.ttl_per == TtlPer::Session { ttl } else { claim.ttl.min(capabilities.ttl_max) };
         let attempt = service.call(|backend| backend.try_acquire(&claim)).await?;
         report_progress();

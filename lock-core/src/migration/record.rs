@@ -8,10 +8,11 @@ use crate::{Error, ErrorKind, FencingToken, Holder, LockName, Result};
 /// The prefix of the names of all records.
 const PREFIX: &str = "lockctl/migration/";
 
-/// Exceeds every offset divided by [`MARGIN`], so that a later switch always has a higher watermark.
+/// What each switch adds to the watermark. The rest of the watermark is the offset divided by [`MARGIN`], which is
+/// always less than this unit. So a later switch always has a higher watermark.
 const SWITCH_UNIT: u64 = 10_000;
 
-/// A watermark that records no switch. Writing it shows that a client is able to record one.
+/// A watermark that records no switch. A client writes it to check that it is able to record a switch.
 pub(super) const NO_SWITCH: u64 = 1;
 
 /// Returns whether the watermark `name` belongs to migrations.
@@ -51,7 +52,8 @@ pub(super) struct Id {
 }
 
 impl Id {
-    /// The offset is part of the name, so that a later migration between the same kinds of service has its own record.
+    /// Creates the ID. The offset is part of the record's name, so that a later migration between the same kinds of
+    /// service has its own record.
     pub(super) fn new(kinds: &str, token_offset: u64) -> Result<Self> {
         Ok(Self { name: LockName::new(format!("{PREFIX}{kinds}/{token_offset}"))?, token_offset })
     }
@@ -74,7 +76,8 @@ impl Id {
         format!("`lockctl migrate discard {}` with this configuration", self.name)
     }
 
-    /// Returns the label that a claim stores. Its marker shows that the client takes part in this migration.
+    /// Returns the label that a claim stores: `label`, prefixed with a marker. The marker shows that the client takes
+    /// part in this migration.
     pub(super) fn mark(&self, label: Option<&str>) -> String {
         match label {
             Some(label) => format!("[{}] {label}", self.name),

@@ -13,10 +13,12 @@ use crate::{Backend, Error, ErrorKind, LockName, Result};
 #[derive(Debug)]
 pub(super) struct Service {
     pub(super) backend: Arc<dyn Backend>,
-    /// The client's highest token may be from the other service, so it is no floor for this one.
+    /// The highest token that this service has granted for each name. The client's own highest token cannot serve as
+    /// the lower bound for this service, because it may be from the other service.
     pub(super) highest_tokens: HighestTokens,
     pub(super) role: &'static str,
-    /// When the first request after the last response was sent.
+    /// When the client began to wait for this service: the time of the first request since the last response. It is
+    /// `None` if no request has been sent since then. An `Unavailable` error does not count as a response.
     awaited_since: Mutex<Option<Instant>>,
 }
 
@@ -69,7 +71,7 @@ impl Services {
         [&self.old, &self.new]
     }
 
-    /// Returns the service whose response has been awaited the longest.
+    /// Returns the role of the service whose response has been awaited the longest.
     pub(super) fn unresponsive(&self) -> Option<&'static str> {
         let awaited = self.both().into_iter().filter_map(|service| {
             let since = (*lock(&service.awaited_since))?;
@@ -88,7 +90,8 @@ impl Services {
         Ok(Pair { old, new })
     }
 
-    /// Returns a value only once both services have it, so that it survives the loss of either copy.
+    /// Raises the watermark on both services, and returns its value. If one copy is behind, it is repaired first, so
+    /// that a returned value survives the loss of either copy.
     pub(super) async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         let (old, new) = join(self.old.raise_watermark(name, to), self.new.raise_watermark(name, to)).await;
         let old = old.map_err(Error::with_possible_effect)?;
@@ -100,7 +103,7 @@ impl Services {
         Ok(old.max(new))
     }
 
-    /// Reads the record without repairing a copy, which needs no permission to write.
+    /// Reads the record. This does not repair a copy that is behind, so it needs no permission to write.
     pub(super) async fn read_record(&self) -> Result<Record> {
         let Pair { old, new } = self.on_both(|backend| backend.raise_watermark(&self.id.name, 0)).await?;
         Ok(self.id.record(old.max(new)))

@@ -46,14 +46,15 @@ impl From<Record> for MigrationStatus {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct HistoryFindings {
-    /// Set if the configuration does not continue the recorded tokens. A switch would not do so either.
+    /// Set if the configuration does not continue the recorded tokens. In that case, the tokens after a switch would
+    /// not continue them either.
     pub tokens: Option<Finding>,
     /// A warning about the order of the URLs, or a note if the records could not be read.
     pub other: Option<Finding>,
 }
 
 impl HistoryFindings {
-    /// Returns both.
+    /// Returns the findings that are set, with `other` before `tokens`.
     pub fn into_vec(self) -> Vec<Finding> {
         self.other.into_iter().chain(self.tokens).collect()
     }
@@ -68,7 +69,8 @@ pub struct Migration {
 
 impl Migration {
     /// Returns the builder of a client that holds each lock on both services. `kinds` names the two kinds of service,
-    /// and `token_offset` is the old one's. All clients of a migration must use the same values.
+    /// as in `redis-etcd`, and `token_offset` is the old service's offset. All clients of a migration must use the same
+    /// values.
     ///
     /// # Errors
     ///
@@ -118,7 +120,8 @@ impl Migration {
             (Err(note), _) | (_, Err(note)) => return HistoryFindings { tokens: None, other: Some(note) },
         };
         match self.raise_record(0).await.map(Copies::latest) {
-            // The switch has continued the earlier migrations, and copied their records to the new service.
+            // This migration has been switched. The switch continued the earlier migrations' tokens, and copied their
+            // records to the new service. So only check that no later migration has replaced this one.
             Ok(record) if record.switches > 0 => {
                 let tokens = old.check_superseded(record).or_else(|| new.check_superseded(record));
                 HistoryFindings { tokens, other: None }
@@ -149,8 +152,10 @@ impl Migration {
         outsiders::find(&self.clients, &self.id).await
     }
 
-    /// Makes clients use the new service's tokens, or the old one's again if `is_back`. If they already do, this only
-    /// completes an interrupted switch. It first copies the watermarks to that service, unless `skips_copy`.
+    /// Makes clients use the new service's tokens, or the old service's tokens again if `is_back` is set.
+    ///
+    /// If clients already use those tokens, this only completes an interrupted switch. Unless `skips_copy` is set, it
+    /// first copies the watermarks to the service that it switches to.
     ///
     /// The caller has to ensure that no client uses only one service.
     ///
@@ -159,7 +164,8 @@ impl Migration {
     /// If either service fails, or no offset is possible. The switch may have taken effect.
     pub async fn switch(&self, is_back: bool, skips_copy: bool) -> Result<MigrationStatus> {
         let guards = self.acquire_switch_locks().await?;
-        // A switch that one service rejects would leave clients unable to repair that copy.
+        // First check that the record can be written on both services. If one service rejected the switch, clients
+        // would be unable to repair its copy.
         let copies = self.raise_record(NO_SWITCH).await?;
         let mut record = copies.latest();
         if record.switches == 1 && !is_back {
@@ -170,7 +176,9 @@ impl Migration {
         let names = if skips_copy { Vec::new() } else { self.copy_watermarks(from, to).await? };
         if record.active() == from {
             let mut offset = offset_between(record.token(guards[from].token())?, guards[to].token())?;
-            // A later migration from this service must not find an earlier one's record.
+            // A later migration from this service will have this offset in the name of its record. Skip the offsets
+            // that earlier migrations have in their names, so that the later migration cannot find one of their
+            // records.
             let ids = names.iter().filter_map(Id::parse).chain([self.id.clone()]);
             let used = Vec::from_iter(ids.map(|id| id.token_offset));
             while used.contains(&offset) {
@@ -191,9 +199,11 @@ impl Migration {
         join(self.clients.old.close(timeout), self.clients.new.close(timeout)).await;
     }
 
-    /// Fails if only one service records the switch, and its offset does not lift the new service's tokens above the
-    /// old one's. An interrupted switch has a fresh offset. That of a rehearsal was computed for another service, or
-    /// long ago.
+    /// Fails if the recorded switch appears to be left over from a rehearsal. That is the case if only one service
+    /// records the switch, and its offset does not lift the new service's tokens above the old service's tokens.
+    ///
+    /// An interrupted switch passes this check, because its offset was computed from recent tokens. A rehearsal's
+    /// offset was computed for another service, or long ago.
     fn check_not_rehearsal(&self, copies: Copies, guards: &Pair<LockGuard>) -> Result<()> {
         let Some(Finding { found, .. }) = copies.warning(&self.id) else { return Ok(()) };
         let token_after_switch = copies.latest().token(guards.new.token())?;
@@ -226,7 +236,7 @@ impl Migration {
         Ok(Pair { old, new })
     }
 
-    /// Returns the names of the watermarks that were copied.
+    /// Copies the watermarks from one service to the other, and returns their names.
     async fn copy_watermarks(&self, from: Side, to: Side) -> Result<Vec<LockName>> {
         let mut names = self.clients[from].list_watermarks().await.map_err(|error| error.in_context(from.role()))?;
         // Each namespace has its own migration.
@@ -244,6 +254,7 @@ impl Migration {
         Ok(names)
     }
 
+    /// Raises the record to `to` on both services, and returns the two copies. Raising it to 0 only reads it.
     async fn raise_record(&self, to: u64) -> Result<Copies> {
         let name = &self.id.name;
         copies::read(&self.id, || self.clients.on_both(async |client| client.raise_watermark(name, to).await)).await

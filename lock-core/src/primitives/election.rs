@@ -11,9 +11,9 @@ use crate::{ErrorKind, Lease, Lock, LockClient, Result};
 
 /// A candidate in a leader election, from [`LockClient::election`]. Clones are the same candidate.
 ///
-/// The leader is the holder of the ordinary lock with the election's name. Its [label](Self::label) can carry its
-/// address, and its fencing token identifies its term. A paused leader can overlap with its successor, so pass the
-/// token with each write.
+/// The leader is the holder of the ordinary lock with the election's name. The leader can publish its address in its
+/// [label](Self::label), and its fencing token identifies its term. A paused leader can overlap with its successor, so
+/// pass the token with each write.
 ///
 /// # Examples
 ///
@@ -59,11 +59,12 @@ impl Election {
     /// Waits to become the leader, and then runs `work`. If the lease is lost, it drops the work's future and campaigns
     /// again, so `work` is called once for each term. It retries during an outage, without a timeout.
     ///
-    /// It releases the lock and returns `Some` when `work` completes under a valid lease, and `None` after
-    /// [`resign`](Self::resign). A loss does not stop tasks that `work` has spawned.
+    /// When `work` completes under a valid lease, the campaign releases the lock and returns `Some`. After
+    /// [`resign`](Self::resign), it releases the lock and returns `None`. A loss does not stop tasks that `work` has
+    /// spawned.
     ///
-    /// `work` returns a future that does not borrow from it, as `|lease| async move { .. }` does. For an async closure
-    /// that captures state, use [`campaign_with`](Self::campaign_with).
+    /// The future that `work` returns must not borrow from the closure. The form `|lease| async move { .. }` meets that
+    /// requirement. For an async closure that captures state, use [`campaign_with`](Self::campaign_with).
     ///
     /// # Errors
     ///
@@ -136,7 +137,8 @@ impl Election {
     /// Blocks until [`campaign`](Self::campaign) completes, as [`Lock::run_blocking`] does.
     ///
     /// Nothing can interrupt blocking work, so it has to return once [`Lease::is_held`] is `false` or
-    /// [`has_resigned`](Self::has_resigned) is `true`. After a loss, its value is discarded and the campaign continues.
+    /// [`has_resigned`](Self::has_resigned) is `true`. After a loss, the work's return value is discarded and the
+    /// campaign continues.
     ///
     /// # Errors
     ///

@@ -34,7 +34,8 @@ macro_rules! lock_options {
     };
 }
 
-/// Defines the forms of `acquire` that follow from `acquire` and `try_acquire`, which return a `$guard`.
+/// Defines `try_acquire_for`, the blocking methods and `IntoFuture` for `$type`. The type must already have `acquire`
+/// and `try_acquire` methods that return a `$guard`.
 macro_rules! acquire_forms {
     ($type:ident => $guard:ident) => {
         impl $type {

@@ -1,10 +1,11 @@
 //! Semaphores, sets of locks, leader election and periodic jobs.
 //!
 //! They consist of exclusive locks, so they work on every backend, except that a periodic job also needs a watermark.
-//! They use the client, and nothing in the client or the keeper uses them.
+//! They depend on the client, but neither the client nor the keeper depends on them.
 //!
 //! Waits run on the client's runtime, since the caller may have no timer. The locks that a wait collects are
-//! [reserved](crate::Lock::reserve), and count as held only when the caller receives them.
+//! [reserved](crate::Lock::reserve), which means that the service has granted them, but `min_hold` and the hold metrics
+//! apply only once the caller receives them.
 
 mod election;
 mod macros;

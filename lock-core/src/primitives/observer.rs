@@ -10,10 +10,12 @@ use crate::client::block_on;
 use crate::keeper::{Target, Watches};
 use crate::{Error, ErrorKind, Holder, Lock, Result};
 
-/// The longest time between two reads. Not every change has a notification, and an outage has none.
+/// The longest time between two reads. Polling is needed because the service does not send a notification for every
+/// change, and sends none for an outage.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The first backoff after the lock was found free. A successor is likely, and Redis does not announce grants.
+/// The first backoff after the lock was found free. It is short because a new holder is likely to follow soon, and
+/// Redis sends no notification when it grants a lock.
 const VACANCY_BACKOFF: Duration = Duration::from_millis(5);
 
 /// Who leads an election, or holds a lock, as an [`Observer`] has read it from the service.
@@ -31,8 +33,9 @@ pub enum Leader {
 /// A [`Stream`] of the changes of a lock's holder, from [`Lock::observe`].
 ///
 /// The first item is the current state. After that, there is an item for each new term, for a vacancy, and for a
-/// failure of another [kind](ErrorKind) than the last. A short term may be skipped, and so may all that pass while the
-/// stream is not polled. An item can be out of date when it arrives, so it is no proof of leadership.
+/// failure, unless the previous item was a failure of the same [kind](ErrorKind). The stream may miss a short term, and
+/// any term that begins and ends while the stream is not polled. An item can be out of date when it arrives, so it is
+/// no proof of leadership.
 ///
 /// The stream continues through outages. It ends only after an [`Unknown`](Leader::Unknown) that reports an
 /// [invalid name](ErrorKind::InvalidName) or a [closed](ErrorKind::Closed) client.
@@ -43,8 +46,8 @@ pub struct Observer {
 }
 
 impl Lock {
-    /// Returns a stream of this lock's holders. It only reads, so it does not delay any holder or waiter. Of a
-    /// shared lock, it reports the holder that [`inspect`](Self::inspect) returns.
+    /// Returns a stream of this lock's holders. It only reads, so it does not delay any holder or waiter. For a shared
+    /// lock, it reports the holder that [`inspect`](Self::inspect) returns.
     ///
     /// It reads the lock when the backend reports a change, and at least once a second. An unresponsive service is
     /// reported after the [`op_timeout`](crate::LockClientBuilder::op_timeout).
@@ -123,7 +126,8 @@ impl Leader {
 
     fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
-            // In a migration, a holder that is releasing its two grants may no longer show its token.
+            // In a migration, a holder that is releasing its two grants may no longer show its token. It is still the
+            // same holder.
             (Self::Is(last), Self::Is(now)) => {
                 last.owner == now.owner && (last.token == now.token || now.token.is_none())
             }
@@ -161,9 +165,11 @@ async fn next_change(lock: &Lock, last: Option<&Leader>) -> Leader {
             watch.start(context, Target::Holder(name, seen), watch_delay, ());
         }
         let poll = context.clock.sleep_until(context.clock.now() + backoff.current);
+        // Wait for a notification (a hint) or for the next poll. After a poll, also take a hint that is ready.
         let hint = watch.hint_or_poll(poll).await.or_else(|| watch.try_hint());
         if hint.is_some() {
-            // Delays the next watch, in case the next read shows no change.
+            // If the next read shows no change, the hint was false. Delay the next watch, so that false hints cannot
+            // cause a busy loop.
             watch_delay = HINT_BACKOFF;
         } else {
             backoff.advance();

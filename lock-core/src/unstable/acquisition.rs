@@ -6,12 +6,13 @@ use crate::{Error, Lock, LockClientBuilder, LockGuard, LockName, LossReason, Sem
 
 /// Options for the first request of an acquisition.
 pub trait FirstAttempt {
-    /// Lets the first request outlast the [`wait`](Lock::wait), so that a short wait is never worse than none.
+    /// Lets the first request outlast the [`wait`](Lock::wait), so that a short wait succeeds whenever a wait of zero
+    /// would.
     #[must_use]
     fn finish_first_attempt(self) -> Self;
 
-    /// Retries the first request after a short-lived error, for as long as [`check_with_retries`] does. That also
-    /// applies without a wait, which still ends once the lock is found held.
+    /// Retries the first request after a short-lived error, for as long as [`check_with_retries`] does. The retries
+    /// also happen with a wait of zero. Such an acquisition still ends as soon as it finds the lock held.
     ///
     /// [`check_with_retries`]: super::check_with_retries
     #[must_use]
@@ -40,22 +41,25 @@ impl FirstAttempt for Semaphore {
     }
 }
 
-/// Returns why the last request of this client's waiters for `lock` has failed, if it has.
+/// Returns the error of the last request that this client's waiters sent for `lock`, or `None` if it did not fail.
 pub fn wait_error(lock: &Lock) -> Option<Error> {
     let name = lock.valid_name().ok()?;
     let error = lock.client.context().queues.outage(&name)?;
     Some(error.in_context(format_args!("lock {name:?}")))
 }
 
-/// Makes the client call `listener` with a lock's name and the remaining time, whenever it logs a takeover delay.
+/// Makes the client call `listener` with a lock's name and the remaining delay, whenever the client logs that it is
+/// waiting out a takeover delay.
 #[must_use]
 pub fn on_takeover(mut builder: LockClientBuilder, listener: fn(&LockName, Duration)) -> LockClientBuilder {
     builder.takeover_listener = listener;
     builder
 }
 
-/// Makes the client extend each lease sooner by the margin with which `lockctl run` stops its command, so that the
-/// command survives the same outages as any other holder.
+/// Makes the client extend each lease earlier, by the stop margin.
+///
+/// `lockctl run` stops its command that margin before the lease expires. With the earlier extensions, the command still
+/// survives the same outages as any other holder.
 #[must_use]
 pub fn with_stop_margin(mut builder: LockClientBuilder) -> LockClientBuilder {
     builder.has_stop_margin = true;
@@ -63,7 +67,7 @@ pub fn with_stop_margin(mut builder: LockClientBuilder) -> LockClientBuilder {
 }
 
 /// Drops the guard, and records a loss unless the lease has already ended. It is for a holder that stops its work
-/// before the deadline.
+/// before the lease expires.
 pub fn drop_as_lost(guard: LockGuard, reason: LossReason) {
     guard.end(End::Lost(reason));
 }

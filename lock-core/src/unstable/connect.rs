@@ -7,7 +7,7 @@ use crate::{Error, ErrorKind, Finding, LockClient, ResolvedOptions, Result};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
 
-/// Like [`LockClient::preflight`], with [`Backend::quick_preflight`](crate::Backend::quick_preflight).
+/// Like [`LockClient::preflight`], but runs only [`Backend::quick_preflight`](crate::Backend::quick_preflight).
 ///
 /// # Errors
 ///
@@ -23,8 +23,9 @@ pub fn resolved_options(client: &LockClient) -> Vec<ResolvedOptions> {
 
 /// Runs the [quick checks](quick_preflight) until they pass, and returns their findings.
 ///
-/// It retries a short-lived error within the client's timeouts, and any `Unavailable` for `wait`. The first attempt is
-/// never cut short. `on_failure` receives the error and the duration of each failed attempt.
+/// It retries any `Unavailable` error until `wait` has elapsed. It retries a short-lived error for at least the retry
+/// period that follows from the client's timeouts, even if `wait` is shorter. The first attempt is never cut short.
+/// `on_failure` receives the error and the duration of each failed attempt.
 ///
 /// # Errors
 ///
@@ -69,7 +70,8 @@ pub async fn check_with_retries(
     }
 }
 
-/// Fails with the first refusal. Among unavailable servers it prefers one that may recover soon.
+/// Runs the quick checks once, and fails with the first refusal among the findings. If that refusal is an `Unavailable`
+/// that is not short-lived, a later short-lived refusal takes its place, since that server may recover soon.
 async fn check_service(client: &LockClient) -> Result<Vec<Finding>> {
     let findings = quick_preflight(client).await?;
     let mut refusals = findings.iter().cloned().filter_map(Finding::into_error);
@@ -77,5 +79,6 @@ async fn check_service(client: &LockClient) -> Result<Vec<Finding>> {
     if first.is_short_lived() || first.kind() != ErrorKind::Unavailable {
         return Err(first);
     }
-    Err(refusals.find(Error::is_short_lived).unwrap_or(first))
+    let later_short_lived = refusals.find(Error::is_short_lived);
+    Err(later_short_lived.unwrap_or(first))
 }

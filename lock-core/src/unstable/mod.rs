@@ -1,4 +1,4 @@
-//! What lockctl needs beyond the stable API, some of it through `lock-config`.
+//! What lockctl needs beyond the stable API. lockctl uses some of these items indirectly, through `lock-config`.
 //!
 //! **This module may change in any release.** The compatibility policy does not cover it, and `fencelock` does not
 //! re-export it. Applications and backends should not use it.

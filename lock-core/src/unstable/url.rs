@@ -3,10 +3,11 @@ use std::net::SocketAddr;
 
 use crate::LockUrl;
 
-/// The options that the client reads instead of the backend.
+/// The options that are read by the client, and not by the backend.
 const CLIENT_OPTIONS: [&str; 2] = ["op_timeout", "connect_timeout"];
 
-/// Returns the URL for the backend, which lacks the client's timeouts. An error still lists them as valid options.
+/// Returns the URL without the client's timeout options, to be passed to the backend. An error about an unknown option
+/// still lists the timeouts among the valid options.
 pub fn without_client_options(url: &LockUrl) -> LockUrl {
     let mut url = url.clone();
     for name in CLIENT_OPTIONS {
@@ -15,7 +16,8 @@ pub fn without_client_options(url: &LockUrl) -> LockUrl {
     url
 }
 
-/// Sets whether the URL shows a user without a password, if the user is spelled like a database role.
+/// Sets whether a user name without a password is displayed instead of masked. Even if `is_shown` is set, only a name
+/// that is spelled like a database role is displayed.
 pub fn show_role(url: &mut LockUrl, is_shown: bool) {
     url.show_role(is_shown);
 }

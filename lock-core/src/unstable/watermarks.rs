@@ -6,20 +6,22 @@ use crate::{Error, ErrorKind, Finding, LockClient, LockName, Result};
 
 const TOPIC: &str = "watermarks";
 
-/// The name is fixed, so that checks that cannot delete it leave only one watermark behind.
+/// The watermark that `check_watermarks` raises and deletes. Its name is fixed, so that repeated checks by a client
+/// that cannot delete it leave only one watermark behind.
 const TEST_WATERMARK: &str = "lockctl/doctor";
 
-/// The last holder of a lock that had a takeover delay.
+/// What a lock's takeover mark shows about the last holder that used a takeover delay.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct TakeoverStatus {
-    /// Its delay.
+    /// That holder's takeover delay.
     pub delay: Duration,
-    /// Whether it has released the lock.
+    /// Whether that holder has released the lock.
     pub was_released: bool,
 }
 
-/// Returns what the takeover mark of the lock `name` shows, if it has one. The client need not have a delay.
+/// Returns what the takeover mark of the lock `name` shows, or `None` if the lock has no mark. This also works if
+/// `client` has no takeover delay.
 ///
 /// # Errors
 ///
@@ -34,7 +36,9 @@ pub async fn takeover_status(client: &LockClient, name: &str) -> Result<Option<T
     Ok(Some(TakeoverStatus { delay: mark.delay(), was_released: !mark.is_open() }))
 }
 
-/// Checks the permissions for watermarks, if the backend has any. Without a takeover delay, a failure is only a note.
+/// Checks that the client may raise and delete watermarks. Returns `None` if the backend has no watermarks.
+///
+/// A failure to raise one is a refusal if the client has a takeover delay. Any other failure is only a note.
 pub async fn check_watermarks(client: &LockClient) -> Option<Finding> {
     let capabilities = client.capabilities();
     if !capabilities.has_watermarks {

@@ -10,11 +10,12 @@ use crate::keeper::Observable;
 use crate::telemetry::JobFailure;
 use crate::{Lease, Lock, LockGuard, Result};
 
-/// A job that one of several clients runs in each period, from [`Lock::every`]. Clones stop together.
+/// A job that one of several clients runs in each period, from [`Lock::every`]. Stopping a job also stops its clones.
 ///
-/// By default the period is recorded before the job starts, so it runs **at most once** per period, even if it fails,
-/// panics or crashes. That holds as long as the backend keeps mutual exclusion and does not lose the record. Periods
-/// are multiples of their length since the Unix epoch, in UTC, by this host's clock. See `docs/periodic-jobs.md`.
+/// By default the period is recorded before the job starts, so the job runs **at most once** per period, even if it
+/// fails, panics or crashes. That holds as long as the backend keeps mutual exclusion and does not lose the record.
+/// Each period starts at a multiple of the period's length after the Unix epoch (UTC), by this host's clock. See
+/// `docs/periodic-jobs.md`.
 ///
 /// # Examples
 ///
@@ -58,8 +59,8 @@ impl Lock {
 impl PeriodicJob {
     /// Records a period only after the job has returned `Ok` under a valid lease. Other clients wait for the outcome.
     ///
-    /// The job then runs again after a failure, a loss of the lock or a crash, even one just after its success, so it
-    /// must be idempotent.
+    /// The job then runs again after a failure, a loss of the lock or a crash. A loss or a crash can happen just after
+    /// the job has succeeded, so the job must be idempotent.
     pub fn record_on_success(self) -> Self {
         Self { records_on_success: true, ..self }
     }
@@ -71,8 +72,8 @@ impl PeriodicJob {
     /// compiler warns if the inner one is ignored.
     ///
     /// A call up to 15 s early (at most a quarter of the period) counts for the coming period. If the lock is held, the
-    /// call waits until it is free. It skips the run if the period is recorded meanwhile, or when the period or the
-    /// [`wait`](Lock::wait) ends.
+    /// call waits until it is free. It skips the run if another client records the period meanwhile, or if the period
+    /// or the [`wait`](Lock::wait) ends first.
     ///
     /// # Errors
     ///
@@ -128,7 +129,7 @@ impl PeriodicJob {
     ///
     /// An error of `work` or of the service does not end the loop. It is logged through `tracing` as `lock.job_failed`
     /// and counted in `lock_job_failures_total`. Until the period is recorded, the loop retries with a backoff from 1 s
-    /// to 5 minutes. A panic of `work` releases the lock and resumes.
+    /// to 5 minutes. If `work` panics, the lock is released and the panic resumes.
     ///
     /// `work` has the same form as for [`Election::campaign_with`](crate::Election::campaign_with).
     ///
@@ -156,10 +157,11 @@ impl PeriodicJob {
                 let mut has_started = false;
                 // The `async move` block below must capture only references.
                 let work = &mut work;
-                let started = &mut has_started;
+                let has_started_ref = &mut has_started;
                 let attempt = job.run_under(&run, guard, |lease| async move {
-                    *started = true;
-                    // The error itself need not be `Send`. In the alternate form, anyhow's errors include their causes.
+                    *has_started_ref = true;
+                    // Convert the error to a string, so that its type need not be `Send`. The alternate form (`:#`)
+                    // makes anyhow's errors include their causes.
                     work(lease).await.map_err(|error| format!("{error:#}"))
                 });
                 match attempt.await {
@@ -167,7 +169,8 @@ impl PeriodicJob {
                     Ok(Some(Err(error))) => schedule.fail(&run, JobFailure::Job, &error),
                     Err(error) => schedule.fail_unless_permanent(&run, error)?,
                 }
-                // The retry would normally find the record, but the service may have lost it with the lock.
+                // The job runs at most once, so never retry in a period in which it has started. A retry would normally
+                // find the period recorded and skip it, but the service may have lost the record along with the lock.
                 if has_started && !job.records_on_success {
                     schedule.finish(&run);
                 }
@@ -209,6 +212,8 @@ impl PeriodicJob {
         block_on(self.run_until_stopped(async |lease| work(lease)))?
     }
 
+    /// Runs `work`, and records the period before or after it. The outer error is that of the lock or the record.
+    /// `None` means that the period ended before `work` could start, and the inner result is that of `work`.
     async fn run_under<B: Future<Output = Result<T, E>>, T, E>(
         &self,
         run: &PeriodicRun,

@@ -9,11 +9,13 @@ use crate::client::{block_on, blocking_forms};
 use crate::{Lease, Lock, Result};
 
 impl Lock {
-    /// Names one of several periodic jobs that share this lock. They never overlap, and each has its own record of the
-    /// last period. Without a name, **all jobs of a lock share one record**, so each makes the others skip.
+    /// Names one of several periodic jobs that share this lock. Such jobs never overlap, and each has its own record of
+    /// the last period. Without a name, **all jobs of a lock share one record**, so a run of one job makes the other
+    /// jobs skip that period.
     ///
     /// The name must not be empty or contain a slash. It applies to [`every`](Self::every) and the other methods for
-    /// periods. A new name starts without a record, so change it on all hosts between two runs.
+    /// periods. A renamed job starts without a record, and could run a second time in the same period. So rename a job
+    /// on all hosts between two runs.
     ///
     /// # Examples
     ///
@@ -39,8 +41,8 @@ impl Lock {
 
     /// Like `every(period).run_once(body)`, for a `body` of any result type. Prefer [`every`](Self::every).
     ///
-    /// Returns `None` if the run is skipped. **If `body` returns a `Result`, `run_once_per(..).await?;` discards it
-    /// without a warning.**
+    /// Returns `None` if the run is skipped. **If `body` returns a `Result`, `run_once_per(..).await?;` discards that
+    /// result without a warning.**
     ///
     /// # Errors
     ///
@@ -157,7 +159,7 @@ impl Lock {
     /// # Errors
     ///
     /// [`Unsupported`](crate::ErrorKind::Unsupported) unless the backend has watermarks, and
-    /// [`InvalidName`](crate::ErrorKind::InvalidName) for the record of a migration. Otherwise as for
+    /// [`InvalidName`](crate::ErrorKind::InvalidName) if the name is that of a migration's record. Otherwise as for
     /// [`inspect`](Self::inspect).
     ///
     /// # Cancel safety

@@ -5,14 +5,16 @@ use humantime::{format_duration, format_rfc3339_seconds};
 
 use crate::{Error, ErrorKind, LockName, Result};
 
-/// How early a run may start and still count for the coming period, at most. Schedulers fire on whole minutes, so this
-/// leaves a job in a period's last minute 45 s to start.
+/// The maximum time by which a run may start early and still count for the coming period.
+///
+/// Schedulers fire on whole minutes. A job that is scheduled for the last minute of a period therefore has 45 s to
+/// start before it would count for the next period.
 const TOLERANCE: Duration = Duration::from_secs(15);
 
 /// How far in the future a recorded period may start before that counts as a wrong clock.
 const MAX_AHEAD: Duration = Duration::from_secs(5 * 60);
 
-/// A watermark that records no period. Writing it shows that a client will be able to record one.
+/// A watermark that records no period. A client writes it to check that it will be able to record a period later.
 pub(super) const NO_PERIOD: u64 = 1;
 
 const DAY: u64 = 24 * 60 * 60;
@@ -22,9 +24,9 @@ const YEAR_9999: u64 = 253_402_300_799;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Period {
-    /// In seconds. It is also the value of the watermark.
+    /// The start of the period, in seconds. The watermark stores this value to record the period.
     pub(super) start: u64,
-    /// When runs begin to count for the next period.
+    /// The time from which runs count for the next period: the end of this period, minus the tolerance.
     pub(super) end: Duration,
     length: Duration,
 }
@@ -52,7 +54,7 @@ impl Period {
     }
 
     /// Returns whether it is too late to start this period's run. Unlike `end`, this ignores the tolerance, so that a
-    /// run that has just selected the period has time to start.
+    /// run that selected the period just before `end` still has time to start.
     pub(super) fn has_ended(self, now: Duration) -> bool {
         now >= Duration::from_secs(self.start) + self.length
     }
@@ -71,7 +73,8 @@ impl Period {
         Err(Error::new(ErrorKind::InvalidConfig, message))
     }
 
-    /// Returns the warning for a skip, if no period of this length starts at the recorded `watermark`.
+    /// Returns a warning if the recorded `watermark` is not the start of a period of this length. A job with another
+    /// period length has then written the record, and caused this run to be skipped.
     pub(super) fn mismatch(self, name: &LockName, watermark: u64) -> Option<String> {
         if watermark.is_multiple_of(self.length.as_secs()) {
             return None;
@@ -102,7 +105,8 @@ fn check_length(length: Duration) -> Result<()> {
     let expected = if !(1..=366 * DAY).contains(&seconds) || length.subsec_nanos() != 0 {
         "whole seconds, from 1 s to 366 days"
     } else if seconds > 28 * DAY && !seconds.is_multiple_of(DAY) {
-        // `1month` and `1year` are parsed as averages, which drift against the calendar.
+        // `1month` and `1year` are parsed as the average length of a month or year, so such periods would drift against
+        // the calendar.
         "whole days, because periods do not follow the calendar; for a job that starts monthly or yearly, use 1 day"
     } else {
         return Ok(());

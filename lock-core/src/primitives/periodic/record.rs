@@ -10,7 +10,10 @@ pub(super) struct JobRecord {
 }
 
 impl JobRecord {
-    /// The record's name starts with the lock's, since a record is safe only if all its writers hold one lock.
+    /// Returns the record of the job that runs under `lock`.
+    ///
+    /// A record is safe only if all its writers hold the same lock. To ensure that, the record's name starts with the
+    /// lock's name.
     pub(super) fn of(lock: &Lock) -> Result<Self> {
         let invalid = |message| Err(Error::new(ErrorKind::InvalidName, message));
         let name = lock.valid_name()?;
@@ -33,6 +36,7 @@ impl JobRecord {
     }
 
     pub(super) async fn read(&self) -> Result<u64> {
+        // Raising a watermark to 0 only reads it.
         self.raise(0).await
     }
 

@@ -1,8 +1,9 @@
 //! The protocol that lets one client run a job in each period.
 //!
-//! The job's watermark is the start of the last recorded period. A client that finds its period unrecorded while it
-//! holds the lock raises the watermark, and then confirms its grant. So no other client has held the lock between that
-//! read and the write, and every later holder finds the period recorded.
+//! The job's watermark is the start of the last recorded period. A client reads the watermark while it holds the lock.
+//! If the period is not recorded, the client raises the watermark, and then confirms that it still has its grant. The
+//! confirmation proves that no other client has held the lock between the read and the write, so every later holder
+//! finds the period recorded.
 use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,7 @@ pub struct PeriodicRun {
 /// How a wait for the lock ends, unless it times out.
 enum Outcome {
     Acquired(LockGuard),
-    /// With the watermark.
+    /// The period is already recorded. The value is the watermark.
     Recorded(u64),
 }
 
@@ -89,8 +90,11 @@ impl PeriodicRun {
         Self { lock: self.lock.wait(wait), ..self }
     }
 
-    /// Returns the lock if the period has not been recorded, or `None` if this run is to be skipped. If a job with
-    /// another period or a slow service causes the skip, `warn` receives the message that is also logged.
+    /// Acquires the lock and returns its guard if the period has not been recorded. Returns `None` if this run is to be
+    /// skipped.
+    ///
+    /// Two causes of a skip are logged as a warning: a record from a job with another period length, and a service so
+    /// slow that the period ended. `warn` also receives that warning.
     ///
     /// # Errors
     ///
@@ -116,8 +120,10 @@ impl PeriodicRun {
         Ok(None)
     }
 
-    /// Returns whether the period still lasts, and otherwise reports a skip. Call it after the last request before the
-    /// job: a late start would be followed immediately by the run of the next period.
+    /// Returns whether the period still lasts, and otherwise reports a skip.
+    ///
+    /// Call it just before the job starts, after the last request to the service. If the job started after the end of
+    /// its period, the run of the next period would follow it immediately.
     #[must_use]
     pub fn may_start(&self, warn: impl FnOnce(&str)) -> bool {
         let has_ended = self.period.has_ended(self.clock().unix_time());
@@ -162,7 +168,8 @@ impl PeriodicRun {
         recorded.await.map_err(|error| error.in_context("the job was not started, but its period may be recorded"))
     }
 
-    /// Checks that a success could be recorded. Otherwise a missing permission would make every client repeat the job.
+    /// Checks that a success could be recorded. Without this check, a missing permission would leave each success
+    /// unrecorded, and every client would repeat the job.
     ///
     /// # Errors
     ///
@@ -230,13 +237,15 @@ impl PeriodicRun {
         let deadline = self.clock().now() + wait.min(self.remaining());
         match self.recorded().await {
             Ok(Some(watermark)) => return Ok(Outcome::Recorded(watermark)),
-            // The acquisition retries both of these, and the record is read again under the lock.
+            // After a short-lived error, wait for any delay that the service requests, and continue. Continuing is
+            // safe: the acquisition retries by itself, and the record is read again under the lock.
             Err(error) if error.is_short_lived() && self.lock.options.retries_short_lived_errors => {
                 let limit = self.lock.client.context().service.timeouts.retry_period();
                 self.lock.client.sleep(error.retry_delay(Duration::ZERO).min(limit)).await?;
             }
             Err(error) if !error.is_retryable() || self.clock().now() >= deadline => return Err(error),
-            // The period is not recorded, or there is time left to retry.
+            // Either the period is not recorded, or the read failed with a retryable error before the deadline.
+            // Continue in both cases, since the record is read again under the lock.
             Ok(None) | Err(_) => {}
         }
         let guard = tokio::select! {
@@ -251,14 +260,16 @@ impl PeriodicRun {
         }
     }
 
-    /// Polls the watermark, so that a waiter does not wait for the end of another client's run.
+    /// Polls the watermark until it shows that the period is recorded. A waiter can then skip its run without waiting
+    /// for the end of another client's run.
     async fn until_recorded(&self) -> Result<u64> {
         let mut backoff = BACKOFF;
         loop {
             self.lock.client.sleep(backoff.advance()).await?;
             match self.recorded().await {
                 Ok(Some(watermark)) => return Ok(watermark),
-                // The acquisition decides how long it tolerates a rejection. A read under the lock reports the others.
+                // Keep polling after a retryable error or a rejection. The concurrent acquisition decides how long to
+                // tolerate a rejection. If only the reads fail, the read under the lock reports the error.
                 Err(error) if !error.is_retryable() && !error.kind().is_rejection() => return Err(error),
                 _ => {}
             }
@@ -276,7 +287,7 @@ impl PeriodicRun {
         self.retry(guard, || self.record.raise(to)).await.map(drop)
     }
 
-    /// Retries `request` during an outage, for one TTL and while the lock is held.
+    /// Retries `request` during an outage, until one TTL has elapsed or the lock is no longer held.
     async fn retry<T, F: Future<Output = Result<T>>>(&self, guard: &LockGuard, request: impl Fn() -> F) -> Result<T> {
         let deadline = self.clock().now() + guard.ttl();
         let mut backoff = BACKOFF;
@@ -285,8 +296,8 @@ impl PeriodicRun {
                 Err(error) if error.is_retryable() && guard.is_held() && self.clock().now() < deadline => error,
                 result => return result,
             };
-            let backoff = backoff.advance();
-            self.lock.client.sleep(error.retry_delay(backoff).min(guard.ttl()).max(backoff)).await?;
+            let own_delay = backoff.advance();
+            self.lock.client.sleep(error.retry_delay(own_delay).min(guard.ttl()).max(own_delay)).await?;
         }
     }
 

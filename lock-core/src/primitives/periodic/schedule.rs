@@ -7,10 +7,12 @@ use crate::base::Backoff;
 use crate::telemetry::{JobFailure, log_event};
 use crate::{BootTime, Error, ErrorKind, Lock, LockGuard, Result};
 
-/// The interval between two attempts in one period. An outage rarely needs it, since an acquisition retries by itself.
+/// The interval between two attempts in one period. It rarely applies during an outage, since the acquisition then
+/// retries by itself instead of failing.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5 * 60));
 
-/// The longest sleep between two reads of the wall clock. Timers follow neither its steps nor a suspend.
+/// The longest sleep between two reads of the wall clock. The loop has to read that clock regularly, because timers do
+/// not notice when it is stepped or when the host is suspended.
 const CLOCK_CHECK: Duration = Duration::from_secs(10);
 
 pub(super) struct Schedule {
@@ -74,8 +76,10 @@ impl Schedule {
         self.last = Some(LastAttempt { period_start: run.start(), remainder: Remainder::Retry { at, backoff } });
     }
 
-    /// Returns `error` if only a change of the program can fix it. An operator can fix the others while the loop runs,
-    /// such as a missing permission or a record that another host's wrong clock has put into the future.
+    /// Returns `error` if only a change to the program can fix it, and otherwise reports it and plans a retry.
+    ///
+    /// An operator can fix the other errors while the loop runs. Examples are a missing permission, and a record that
+    /// lies in the future because another host's clock was wrong.
     pub(super) fn fail_unless_permanent(&mut self, run: &PeriodicRun, error: Error) -> Result<()> {
         if matches!(error.kind(), ErrorKind::Closed | ErrorKind::InvalidName | ErrorKind::Unsupported) {
             return Err(error);
@@ -84,7 +88,8 @@ impl Schedule {
         Ok(())
     }
 
-    /// Returns the time until the next attempt in the period of `run`, unless it is due.
+    /// Returns the time until the next attempt in the period of `run`. That is `None` if an attempt is due now, and
+    /// `Duration::MAX` if the period needs no further attempt.
     fn delay(&self, run: &PeriodicRun) -> Option<Duration> {
         match self.remainder(run)? {
             Remainder::Nothing => Some(Duration::MAX),
@@ -95,7 +100,7 @@ impl Schedule {
         }
     }
 
-    /// Returns `None` if there has been no attempt in the period of `run`.
+    /// Returns what the period of `run` still needs, or `None` if there has been no attempt in that period.
     fn remainder(&self, run: &PeriodicRun) -> Option<Remainder> {
         let last = self.last?;
         if last.period_start == run.start() { Some(last.remainder) } else { None }

@@ -1,5 +1,8 @@
-//! The lock for which the waiters of a semaphore queue. Its holder tries only the slots below its own limit, and shows
-//! that limit in its label, so that waiters with a higher one can use the other slots.
+//! The gate: the lock for which the waiters of a semaphore queue.
+//!
+//! Clients may disagree about the number of permits, which this module calls a client's limit. The gate's holder tries
+//! only the slots below its own limit. It shows that limit in the gate's label, so that waiters with a higher limit can
+//! use the remaining slots.
 use std::time::Duration;
 
 use super::slot_locks::Slots;
@@ -11,15 +14,18 @@ use crate::{Holder, Lock, Mode, TtlPer};
 /// The gate's maximum TTL, which limits how long a paused or killed waiter delays the others.
 const TTL: Duration = Duration::from_secs(6);
 
-/// How long a waiter queues before it first reads the holder's limit. Most short waits then need no such request.
+/// How long a waiter queues before it first reads the limit of the gate's holder. Most short waits end sooner, and so
+/// never send that request.
 const FIRST_READ: Duration = Duration::from_millis(100);
 
+/// The time between later reads of that limit.
 const READ_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How many slots a waiter reads at a time, if the holder states no limit.
 const SAMPLE: usize = 8;
 
-/// Longer than the gate's holder takes to find a free slot without a notification.
+/// How long a waiter leaves a free slot to the gate's holder. It is long enough for the holder to find that slot by
+/// polling, without a notification.
 const SWEEP_TIME: Duration = Duration::from_millis(2500);
 
 /// Returns the lock that is the gate of `slots`.
@@ -42,36 +48,40 @@ pub(super) fn lock(slots: &Slots) -> Lock {
         gate.options.label = Some(label);
     }
     let capabilities = slots.template.client.capabilities();
-    // If TTLs belong to sessions, a shorter one would need a second session.
+    // Shorten the gate's TTL only if each claim has its own TTL. If TTLs belong to sessions, a shorter TTL would need a
+    // second session.
     if capabilities.ttl_per == TtlPer::Claim {
         gate.options.ttl = Some(gate.options.ttl().min(TTL).max(capabilities.ttl_min));
     }
     gate
 }
 
-/// What the gate's holder leaves to a waiter with a higher limit.
+/// The slots that the gate's holder does not try, and that a waiter with a higher limit may therefore acquire.
 pub(super) enum Untried {
-    /// The slots from its limit on.
+    /// All slots from this one on. The value is the holder's limit.
     From(usize),
     /// A slot that has stayed free, although the holder would have found it by now.
     Slot(usize),
 }
 
-/// Waits until the gate's holder is known to have a lower limit than `slots`.
+/// Waits until the gate's holder is known to have a lower limit than `slots`, and returns the slots that the holder
+/// does not try.
 pub(super) async fn untried(slots: &Slots) -> Untried {
     let context = slots.template.client.context();
     let sleep = |delay| context.clock.sleep_until(context.clock.now() + delay);
-    // This queue exists only within the client. Its tasks take turns, so that the load does not grow with their number.
+    // `readers` is never acquired: it only names a queue within the client. Only the task at the front of that queue
+    // reads the gate, so that the load on the service does not grow with the number of waiting tasks.
     let readers = slots.template.renamed(format!("{}/gate/r{}", slots.template.name(), slots.count));
     let turn = context.queues.join(&readers.valid_name().expect("the semaphore's name was checked"), Mode::Exclusive);
     turn.reach_front().await;
     let gate = lock(slots);
+    // The slots to sample, highest first. Each sample continues where the previous one stopped.
     let mut candidates = (slots.first + 1..slots.count).rev().cycle();
     let mut delay = FIRST_READ;
     loop {
         sleep(delay).await;
         delay = jitter(READ_INTERVAL, fastrand::f32());
-        // The wait for the gate reports an outage.
+        // Ignore an error here: the concurrent wait for the gate reports an outage.
         let Ok(Some(holder)) = gate.inspect().await else { continue };
         match limit_of(&holder) {
             Some(limit) if (slots.first + 1..slots.count).contains(&limit) => return Untried::From(limit),
@@ -91,8 +101,8 @@ pub(super) async fn untried(slots: &Slots) -> Untried {
     }
 }
 
-/// Parses the limit from a label with `[N permits]`, which may follow the marker of a migration. A client built from
-/// commit 98077d3 states no limit.
+/// Parses the limit from a label with `[N permits]`, which may follow the marker of a migration. Returns `None` if the
+/// label states no limit, as with a client built from commit 98077d3.
 fn limit_of(holder: &Holder) -> Option<usize> {
     let label = holder.label.as_deref()?;
     let (before_unit, _) = label.split_once(" permits]")?;
@@ -100,8 +110,11 @@ fn limit_of(holder: &Holder) -> Option<usize> {
     limit.parse().ok()
 }
 
-/// Returns a free slot of the `sample`, unless the lowest slot is free too: every limit includes that one. Returns
-/// `None` if a request fails.
+/// Returns a free slot of the `sample` that may lie beyond the limit of the gate's holder, or `None` if there is none
+/// or a request fails.
+///
+/// It also returns `None` if the lowest slot is free too. Every limit includes the lowest slot, so the holder's limit
+/// cannot then be the reason why slots are free.
 async fn free_slot(slots: &Slots, sample: impl Iterator<Item = usize>) -> Option<usize> {
     for slot in sample {
         let holder = slots.lock(slot).inspect().await.ok()?;

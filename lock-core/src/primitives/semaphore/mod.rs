@@ -26,7 +26,7 @@ const LONGEST_SUFFIX: &str = "/permit/255";
 /// `<name>` itself is unrelated. If clients disagree about the number of permits, the largest number is the limit,
 /// and waiters with a larger number do not wait for those with a smaller one.
 ///
-/// Awaiting it is the same as [`acquire`](Self::acquire).
+/// Awaiting a semaphore is the same as [`acquire`](Self::acquire).
 ///
 /// # Examples
 ///
@@ -56,7 +56,8 @@ impl LockClient {
 }
 
 impl Semaphore {
-    /// The maximum number of permits. While all are held, each acquisition sends a request for each of them.
+    /// The maximum number of permits. It is limited because an acquisition sends one request per permit while all
+    /// permits are held.
     pub const MAX_PERMITS: usize = 256;
 
     /// Returns the name that was passed to [`LockClient::semaphore`].
@@ -118,7 +119,7 @@ impl Semaphore {
         async move { semaphore.request(may_wait).await }
     }
 
-    /// Acquires a permit, runs `body` with its slot and its lease, and releases it, as [`Lock::run`] does.
+    /// Acquires a permit, runs `body` with the permit's slot and lease, and releases the permit, as [`Lock::run`] does.
     ///
     /// # Errors
     ///
@@ -177,8 +178,8 @@ impl Semaphore {
         self.check()?;
         let template = &self.slots.template;
         let attempts = if may_wait { Attempts::Until(template.deadline()) } else { Attempts::One };
-        let reserve = |lock: &Lock| reserve(Slots { template: lock.clone(), ..self.slots }, attempts);
-        let Some(guard) = with_takeover(template, attempts, reserve).await? else { return Ok(None) };
+        let reserve_slot = |lock: &Lock| reserve(Slots { template: lock.clone(), ..self.slots }, attempts);
+        let Some(guard) = with_takeover(template, attempts, reserve_slot).await? else { return Ok(None) };
         guard.receive()?;
         let slot = guard.slot().expect("the guard is that of a permit");
         Ok(Some(Permit::new(slot, guard)))

@@ -6,7 +6,8 @@ use crate::{Error, ErrorKind, Lock, Result};
 
 #[derive(Clone, Debug)]
 pub(super) struct Slots {
-    /// Has the semaphore's name, options and metrics, and is never acquired.
+    /// The lock from which the locks of the slots and the gate are derived. It has the semaphore's name, options and
+    /// metrics, and is never acquired itself.
     pub(super) template: Lock,
     /// The lowest slot that is tried.
     pub(super) first: usize,
@@ -29,7 +30,7 @@ impl Slots {
         Ok(None)
     }
 
-    /// Returns the error for a full semaphore. `when` describes the end of the wait.
+    /// Returns the error for a full semaphore. `when` follows "not granted" in the message, as in "in time".
     pub(super) fn all_held(&self, when: &str) -> Error {
         self.not_granted(&format!("{when}: no free permit was found among {}", self.count))
     }

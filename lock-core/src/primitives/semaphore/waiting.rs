@@ -1,8 +1,10 @@
 //! How a caller waits for a free slot of a semaphore.
 //!
-//! The limit depends only on the slots' locks. The gate orders the waiters, and lets only one of them send requests for
-//! the slots. So a waiter that loses the gate just continues. A waiter behind a holder with a lower limit also waits
-//! for the remaining slots, in the same way and at a second gate.
+//! The locks of the slots alone enforce the number of permits. The gate only orders the waiters, and lets one of them
+//! at a time send requests for the slots. So a waiter that loses its lease on the gate can safely continue.
+//!
+//! If the gate's holder has a lower limit (number of permits) than a waiter, it never tries the higher slots. The
+//! waiter then also waits for those slots, in the same way but at a second gate.
 use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
@@ -25,10 +27,12 @@ use crate::{BootTime, Claim, Error, ErrorKind, Lock, LockName, Notice, Result, W
 /// The first backoff after an error, and between sweeps on a backend without notifications.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
 
-/// The longest time between sweeps. A sweep finds expired permits, of which some services send no notification.
+/// The longest time between sweeps. A sweep tries every slot once. That finds expired permits, for which some services
+/// send no notification.
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
-/// After this many refusals the semaphore is probably nearly full, so a caller needs the gate, and watches all slots.
+/// After this many refused slots, the semaphore is probably nearly full. A caller without the gate then queues for the
+/// gate, and the gate's holder starts to watch all slots.
 const FEW_REFUSALS: usize = 4;
 
 /// Acquires a permit, after all earlier waiters.
@@ -38,7 +42,8 @@ pub(super) async fn wait(slots: &Slots, deadline: BootTime) -> Result<Permit> {
     let client = &slots.template.client;
     let must_try_all = slots.template.options.finishes_first_attempt;
     let mut gate = gate::lock(slots);
-    // Before the task starts, so that the client's tasks are served in the order of their first poll.
+    // Join the client's queue before the background task starts, so that the client's tasks are served in the order of
+    // their first poll.
     let ticket = client.context().queues.join(&gate.valid_name()?, gate.options.mode);
     let slots = slots.clone();
     let task = async move {
@@ -48,12 +53,12 @@ pub(super) async fn wait(slots: &Slots, deadline: BootTime) -> Result<Permit> {
         {
             return Ok(permit);
         }
-        let gate = tokio::select! {
+        let reserved = tokio::select! {
             biased;
-            gate = gate.reserve_with(Attempts::Until(deadline), Some(ticket)) => gate,
+            reserved = gate.reserve_with(Attempts::Until(deadline), Some(ticket)) => reserved,
             permit = wait_for_untried_slot(&slots), if slots.count - slots.first > 1 => return Ok(permit),
         };
-        match gate {
+        match reserved {
             Ok(gate) => search(&slots, gate.expect("a wait ends with a guard or an error").name(), deadline).await,
             Err(error) if error.kind() == ErrorKind::Timeout => {
                 let permit = if must_try_all { slots.try_some(slots.count).await? } else { None };
@@ -65,7 +70,8 @@ pub(super) async fn wait(slots: &Slots, deadline: BootTime) -> Result<Permit> {
     client.in_background(task).await
 }
 
-/// Acquires a slot that the gate's holder does not try. After a rejection it leaves the wait to the gate.
+/// Acquires a slot that the gate's holder does not try. After an error that a retry cannot fix, this future never
+/// completes, so the concurrent wait for the gate decides the outcome.
 fn wait_for_untried_slot(slots: &Slots) -> BoxFuture<'_, Permit> {
     let wait = async move {
         loop {
@@ -83,7 +89,8 @@ fn wait_for_untried_slot(slots: &Slots) -> BoxFuture<'_, Permit> {
     wait.boxed()
 }
 
-/// Waits for the slots from `first` on, and for lower ones if the gate passes to a holder with an even lower limit.
+/// Waits for a slot from `first` on. If the gate passes to a holder whose limit is below `first`, this also waits for
+/// the slots between that limit and `first`.
 async fn wait_from(slots: &Slots, first: usize) -> Result<Permit> {
     let upper = Slots { first, ..slots.clone() };
     let lower = Slots { count: first, ..slots.clone() };
@@ -94,9 +101,11 @@ async fn wait_from(slots: &Slots, first: usize) -> Result<Permit> {
     }
 }
 
-/// Tries a few slots if the gate is free, since then no client waits. One read replaces the gate's two writes.
+/// Tries a few slots if the gate is free, since then no client waits. That takes one read of the gate, instead of the
+/// two writes that acquire and release it.
 ///
-/// It gives up if the service is slow or unavailable, because the wait for the gate handles that.
+/// Returns `None` if the caller has to queue for the gate. That includes a slow or unavailable service, which the wait
+/// for the gate handles.
 async fn try_without_gate(slots: &Slots, gate: &mut Lock, deadline: BootTime) -> Result<Option<Permit>> {
     let context = slots.template.client.context();
     let attempt = async {
@@ -122,7 +131,8 @@ async fn search(slots: &Slots, gate: &LockName, deadline: BootTime) -> Result<Pe
     let rejections = Rejections::default();
     let mut search = Search { slots, gate, swept, watches, refusals: 0, rejections, backoff, error: None };
     if let Some(error) = slots.template.client.context().admission.overload() {
-        // Its first request may be delayed, and nothing shows yet that a slot is held.
+        // The client is overloaded, so the search's first request may be delayed. If the wait ends before a response,
+        // report the overload, since nothing has shown that any slot is held.
         search.set_error(Some(error));
     }
     let timeout = async {
@@ -155,7 +165,8 @@ struct Search<'a> {
     refusals: usize,
     rejections: Rejections,
     backoff: Backoff,
-    /// Set if the last request has failed, or the pending one is overdue or may be delayed.
+    /// The error to report if the wait ends now. It is set if the last request has failed, or if the pending request is
+    /// overdue or may be delayed by an overload.
     error: Option<Error>,
 }
 
@@ -180,7 +191,8 @@ impl Search<'_> {
                 Ok(Some(permit)) => return Ok(permit),
                 Ok(None) => {}
                 Err(error) if self.rejections.tolerates(&error, clock.now()) => {
-                    // A watch that exists during an outage may never have been armed.
+                    // A watch that exists during an outage may never have been armed, so drop all watches. A later
+                    // sweep starts new ones.
                     self.watches = Watches::default();
                     self.refusals = 0;
                     let delay = error.retry_delay(self.next_backoff()).max(MIN_BACKOFF);
@@ -193,7 +205,8 @@ impl Search<'_> {
 
     async fn sweep(&mut self) -> Result<Option<Permit>> {
         for slot in self.slots.sweep() {
-            // One hint at a time, so that a watch that keeps returning cannot stall the sweep.
+            // Follow at most one hint per slot of the sweep, so that a watch that keeps returning cannot stall the
+            // sweep.
             if let Some(hint) = self.watches.try_hint()
                 && let Some(permit) = self.follow_hint(hint).await?
             {
@@ -253,7 +266,8 @@ impl Search<'_> {
         tried
     }
 
-    /// The client's other waiters need the error too, to distinguish a timeout from an outage.
+    /// Records the error, and also reports it to the client's other waiters for the gate. They need it to distinguish a
+    /// timeout from an outage.
     fn set_error(&mut self, error: Option<Error>) {
         self.slots.template.client.context().queues.report_outage(self.gate, error.clone());
         self.error = error;

@@ -9,7 +9,8 @@ use crate::base::jitter;
 use crate::client::{Attempts, take_over};
 use crate::{Error, ErrorKind, Lock, LockGuard, Result};
 
-/// The backoff after a loss, so that a lease that ends too soon for the other locks does not cause a busy loop.
+/// The backoff before the set starts again after a loss. It prevents a busy loop if one lease keeps ending before the
+/// other locks are granted.
 const RESTART_BACKOFF: Duration = Duration::from_millis(100);
 
 /// How the acquisition of a set ends, unless it fails.
@@ -23,7 +24,8 @@ pub(super) enum Outcome<T> {
 pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<Outcome<Vec<LockGuard>>> {
     let context = Arc::clone(locks[0].client.context());
     let clock = &context.clock;
-    // Each lock but the first is requested just after the grant of the previous one.
+    // Each lock but the first is requested just after the grant of the previous one, so the service is known to
+    // respond.
     for lock in &mut locks[1..] {
         lock.options.follows_response = true;
     }
@@ -57,12 +59,14 @@ pub(super) async fn acquire(mut locks: Vec<Lock>, attempts: Attempts) -> Result<
     }
 }
 
-/// Adds a guard for each lock, until one is refused or an earlier one is lost.
+/// Reserves the locks in order, and pushes their guards onto `guards`. Stops with `Refused` if a lock is refused, and
+/// fails with `Lost` if a lock that was already reserved is lost.
 async fn collect(locks: &[Lock], attempts: Attempts, guards: &mut Vec<LockGuard>) -> Result<Outcome<()>> {
     let mut losses = FuturesUnordered::new();
     for lock in locks {
         let guard = tokio::select! {
             biased;
+            // After the loop, `check_not_lost` turns this loss into the error.
             Some(_) = losses.next() => break,
             guard = lock.reserve(attempts) => guard?,
         };

@@ -38,8 +38,8 @@ impl LeaseSet {
         self.iter().map(|lease| lease.remaining()).min().unwrap_or_default()
     }
 
-    /// Returns a future that resolves when any lock is lost, to its name and the reason. It resolves immediately if a
-    /// lock is already lost, and never if the set was released first.
+    /// Returns a future that resolves when any lock is lost. Its output is that lock's name and the reason for the
+    /// loss. It resolves immediately if a lock is already lost, and never if the set was released first.
     ///
     /// # Cancel safety
     ///

@@ -14,7 +14,7 @@ use crate::{Error, ErrorKind, Lock, LockClient, LockGuard, Mode, Result};
 ///
 /// Each lock keeps its own mode and options, and the setters here change all of them. The timeout for the whole set is
 /// the shortest [`wait`](Lock::wait) among the locks. A lock's TTL, `min_hold` and `max_hold` count from its own grant,
-/// which can be long before the set is complete. Awaiting it is the same as [`acquire`](Self::acquire).
+/// which can be long before the set is complete. Awaiting a `MultiLock` is the same as [`acquire`](Self::acquire).
 ///
 /// # Examples
 ///
@@ -41,8 +41,9 @@ pub struct MultiLock {
 impl LockClient {
     /// Returns these locks as one set. This sends no request.
     ///
-    /// If a name occurs more than once, its first lock is used, and is exclusive unless all of them are
-    /// [shared](Lock::shared). An empty set, or a lock of another client, fails the first call on the set.
+    /// If a name occurs more than once, the set uses the first lock with that name. It acquires that lock exclusively,
+    /// unless all locks with that name are [shared](Lock::shared). If the set is empty or contains a lock of another
+    /// client, the first call on the set fails.
     pub fn all(&self, locks: impl IntoIterator<Item = Lock>) -> MultiLock {
         let mut locks = Vec::from_iter(locks);
         locks.sort_by(|one, other| one.name().cmp(other.name()));
@@ -169,7 +170,8 @@ impl MultiLock {
             Outcome::Acquired(guards) => guards,
             Outcome::Refused(lock) => return Ok(Outcome::Refused(lock)),
         };
-        // All are checked first, since `min_hold` applies to a guard once it is received.
+        // Check all guards before receiving any. `min_hold` applies to a guard once it is received, and would delay the
+        // release of a set that has failed.
         guards.iter().try_for_each(LockGuard::check_not_lost)?;
         guards.iter().try_for_each(LockGuard::receive)?;
         Ok(Outcome::Acquired(LockSet::new(guards)))
