@@ -9,15 +9,15 @@ use tokio::sync::Notify;
 /// A deadline that is never reached.
 pub(crate) const NEVER: BootTime = BootTime::from_boot(Duration::MAX);
 
-/// How often a client that holds locks compares this clock with tokio's, in order to wake sleeping tasks after a
+/// How often a client that holds locks compares its `Clock` with tokio's clock, in order to wake sleeping tasks after a
 /// suspend. 100 ms is shorter than any useful TTL, and the overhead is too small to measure.
 const JUMP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How far the two clocks may diverge between checks. A larger difference counts as a jump.
+/// How far a `Clock` may run ahead of tokio's clock between two checks. A larger difference counts as a jump.
 const JUMP_THRESHOLD: Duration = Duration::from_millis(20);
 
-/// The wall-clock time at which a clock on tokio's time starts: 2026-01-01T00:00:00Z, where days and weeks of Unix time
-/// begin. It is fixed, so that a test does not depend on when it runs.
+/// The wall-clock time at which `Clock::tokio` starts: 2026-01-01T00:00:00Z. That instant is a whole number of days,
+/// and of weeks, after the Unix epoch. It is fixed, so that a test does not depend on when it runs.
 #[cfg(feature = "_clock-hooks")]
 const TOKIO_EPOCH: Duration = Duration::from_secs(1_767_225_600);
 
@@ -91,7 +91,7 @@ impl Sub<Duration> for BootTime {
 /// | Windows | `QueryPerformanceCounter`, from its first use in the process | yes |
 /// | others | `CLOCK_MONOTONIC` | not guaranteed: after a resume, a holder may notice its loss late |
 ///
-/// Even this clock may stop while a hypervisor pauses the virtual machine. In that case, only the fencing token
+/// Even these clocks may stop while a hypervisor pauses the virtual machine. In that case, only the fencing token
 /// protects the resource.
 ///
 /// Changes to the wall clock do not affect these deadlines, but they can affect expiry and fencing tokens at the
@@ -114,7 +114,8 @@ enum Source {
 
 #[cfg(feature = "_clock-hooks")]
 thread_local! {
-    /// The offset of the clocks that are created or read on this thread.
+    /// How far ahead the simulated host's clocks are. It applies to each `Clock` that is created on this thread, and to
+    /// each call of `Clock::wall` on this thread.
     static AHEAD: std::cell::Cell<Duration> = const { std::cell::Cell::new(Duration::ZERO) };
 }
 
@@ -194,8 +195,8 @@ impl Clock {
     }
 
     /// Detects when the clock runs ahead of tokio's timers, and then wakes every [`sleep_until`](Self::sleep_until) on
-    /// this clock and its clones. It never completes. A client runs it while it holds locks, so a backend does not need
-    /// to.
+    /// this clock and its clones. The future never completes. A client runs this detection while it holds locks, so a
+    /// backend does not need to run it.
     ///
     /// # Cancel safety
     ///
@@ -225,7 +226,7 @@ impl Clock {
     ///
     /// - Holder start times ([`About::since`](crate::About::since)), which are informational.
     /// - Fencing tokens on Redis and Redlock. Redis derives them from the server's wall clock. Redlock derives them
-    ///   from this clock, corrected by the servers' time if they reject a token.
+    ///   from this host's wall clock, and corrects that with the servers' time if the servers reject a token.
     /// - The periods of [`Lock::every`](crate::Lock::every).
     /// - Expiry on Redis and Redlock, which follows each server's wall clock. A forward jump expires locks early.
     #[expect(clippy::disallowed_methods, reason = "this type is the source of time")]
@@ -236,8 +237,8 @@ impl Clock {
         now
     }
 
-    /// Returns the wall-clock time since the Unix epoch. Unlike [`wall`](Self::wall), it follows a test's paused time
-    /// and jumps.
+    /// Returns the wall-clock time since the Unix epoch. Unlike [`wall`](Self::wall), it follows a test's paused time,
+    /// and includes any jumps that the test simulates.
     #[doc(hidden)]
     #[expect(clippy::disallowed_methods, reason = "this type is the source of time")]
     pub fn unix_time(&self) -> Duration {
@@ -265,7 +266,8 @@ impl fmt::Debug for Clock {
 fn system_now() -> Duration {
     #[cfg(any(target_os = "linux", target_os = "android", target_os = "openbsd"))]
     let id = nix::libc::CLOCK_BOOTTIME;
-    // Apple's `CLOCK_MONOTONIC` counts suspend too, but it is derived from the wall clock.
+    // Apple's `CLOCK_MONOTONIC` counts suspend too, but it is derived from the wall clock, so the raw clock is used
+    // instead.
     #[cfg(target_vendor = "apple")]
     let id = nix::libc::CLOCK_MONOTONIC_RAW;
     #[cfg(not(any(target_os = "linux", target_os = "android", target_os = "openbsd", target_vendor = "apple")))]

@@ -17,7 +17,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[error(transparent)]
 pub struct Error(Box<Details>);
 
-/// Boxed, so that a `Result` is cheap to move.
+/// The contents of an `Error`. They are boxed, so that a `Result` is cheap to move.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{message}")]
 struct Details {
@@ -27,6 +27,7 @@ struct Details {
     /// Whether a retry may also succeed before `retry_after`.
     may_recover_earlier: bool,
     without_effect: bool,
+    /// Whether the error is marked as not short-lived: a retry within seconds is unlikely to help.
     is_lasting: bool,
     #[source]
     source: Option<Source>,
@@ -34,7 +35,8 @@ struct Details {
 
 /// The cause of an error, shared by its clones.
 ///
-/// Unlike `Arc`, it does not implement `Error`. So `source()` returns the cause itself, which callers can downcast.
+/// This wrapper, unlike a bare `Arc`, does not implement `std::error::Error`. As a result, `source()` returns the cause
+/// itself rather than the `Arc` around it, and callers can downcast the cause.
 #[derive(Clone, Debug)]
 struct Source(Arc<dyn std::error::Error + Send + Sync>);
 
@@ -68,8 +70,8 @@ pub enum ErrorKind {
     InvalidConfig,
     /// The client was closed, its runtime was shut down, or this process is a fork of the one that created it.
     Closed,
-    /// The service granted a fencing token that is not greater than one that the client has already seen. It may have
-    /// lost data or been restored from a backup. The client releases that grant.
+    /// The service granted a fencing token that is not greater than a token that the client has already seen. The
+    /// service may have lost data or been restored from a backup. The client releases that grant.
     TokenRegression,
     /// The service sent a response that violates its protocol, or an internal error occurred.
     Unexpected,
@@ -107,7 +109,8 @@ impl Error {
         }))
     }
 
-    /// Returns an `Unavailable` error that stands for those of several servers. It is short-lived if one of them is.
+    /// Returns an `Unavailable` error that summarizes `causes`, the errors of several servers. The summary is
+    /// short-lived if any of the causes is short-lived.
     #[doc(hidden)]
     pub fn summary<'a>(message: impl Into<String>, causes: impl IntoIterator<Item = &'a Self>) -> Self {
         let error = Self::new(ErrorKind::Unavailable, message);
@@ -129,8 +132,8 @@ impl Error {
         self
     }
 
-    /// Like [`with_retry_after`](Self::with_retry_after), for a service that may also recover earlier. The client does
-    /// not lengthen its backoff for it.
+    /// Like [`with_retry_after`](Self::with_retry_after), for a service that may also recover earlier. The client
+    /// retries after `limit` or after its own backoff, whichever is shorter.
     #[must_use]
     pub fn with_retry_within(mut self, limit: Duration) -> Self {
         self.0.retry_after = Some(limit);
@@ -140,7 +143,7 @@ impl Error {
 
     /// Marks the call as having had no effect at the service, so that it can be retried without cleanup. Use it if the
     /// request was never sent, for example because the connection was refused, or if the service reported that it did
-    /// not apply it.
+    /// not apply the request.
     ///
     /// Without this mark, the client assumes that an [`Unavailable`](ErrorKind::Unavailable) call may have taken effect
     /// or may take effect later, and cleans up after it.
@@ -152,7 +155,8 @@ impl Error {
 
     /// Reports that the call may have changed the lock, so that the client cleans up after it. Use it when one request
     /// of a call is rejected after another may have succeeded. It overrides [`without_effect`](Self::without_effect),
-    /// and the default of kinds such as [`Denied`](ErrorKind::Denied).
+    /// and also overrides the default for kinds such as [`Denied`](ErrorKind::Denied), which are assumed to have had no
+    /// effect.
     #[must_use]
     pub fn with_possible_effect(mut self) -> Self {
         self.0.without_effect = false;
@@ -167,8 +171,9 @@ impl Error {
         self
     }
 
-    /// Replaces the message and drops the cause, which may contain the old one.
+    /// Replaces the message and drops the cause, which may contain the old message.
     pub(crate) fn reworded(mut self, message: String) -> Self {
+        // `is_short_lived` depends on the cause, so record its result before the cause is dropped.
         self.0.is_lasting = !self.is_short_lived();
         self.0.message = message;
         self.0.source = None;
@@ -189,7 +194,7 @@ impl Error {
         self
     }
 
-    /// Appends a hint, such as that of `Password::read_with_hint`, if the request was denied.
+    /// Appends `hint` to the message if the error's kind is `Denied`. `Password::read_with_hint` returns such a hint.
     #[doc(hidden)]
     #[must_use]
     pub fn with_rejection_hint(self, hint: Option<&str>) -> Self {
@@ -213,14 +218,19 @@ impl Error {
     /// [`Timeout`](ErrorKind::Timeout) and [`Unavailable`](ErrorKind::Unavailable).
     ///
     /// [`Lost`](ErrorKind::Lost) is not retryable. The work may be partly done, and only the application knows whether
-    /// it can run again. And after a retryable error from [`finish`](crate::LockGuard::finish), do not repeat the work:
-    /// only the release has failed, and the client retries that itself.
+    /// it can run again.
+    ///
+    /// After a retryable error from [`finish`](crate::LockGuard::finish), do not repeat the work: only the release has
+    /// failed, and the client retries the release itself.
     pub fn is_retryable(&self) -> bool {
         matches!(self.0.kind, ErrorKind::Timeout | ErrorKind::Unavailable)
     }
 
-    /// Returns whether a retry within seconds is likely to help, so that even a caller without a wait should make it.
-    /// That applies to `Unavailable`, unless it is [`lasting`](Self::lasting) or its cause is a refused connection.
+    /// Returns whether a retry within seconds is likely to help. If so, even a caller that does not wait for the lock
+    /// should retry.
+    ///
+    /// An `Unavailable` error is short-lived, unless it is marked as [`lasting`](Self::lasting) or its cause is a
+    /// refused connection.
     #[doc(hidden)]
     pub fn is_short_lived(&self) -> bool {
         let mut causes = iter::successors(self.source(), |&cause| cause.source());
@@ -251,7 +261,8 @@ impl Error {
     }
 }
 
-/// Prints the message, any causes that it does not contain, and the kind. That is what `main` and `unwrap` show.
+/// Prints the message, then any causes that the message does not already include, and then the kind. Users see this
+/// format when `main` returns the error or `unwrap` panics on it.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} [{:?}]", with_causes(self), self.0.kind)
@@ -327,8 +338,8 @@ mod tests {
     fn only_a_call_without_a_response_may_have_had_an_effect() {
         assert!(Error::new(ErrorKind::Denied, "no rights").had_no_effect());
         assert!(!Error::new(ErrorKind::Denied, "no permission").with_possible_effect().had_no_effect());
-        let silent = Error::new(ErrorKind::Unavailable, "no answer");
-        assert!(!silent.had_no_effect());
-        assert!(silent.without_effect().in_context("lock \"a\"").had_no_effect());
+        let unresponsive = Error::new(ErrorKind::Unavailable, "no answer");
+        assert!(!unresponsive.had_no_effect());
+        assert!(unresponsive.without_effect().in_context("lock \"a\"").had_no_effect());
     }
 }

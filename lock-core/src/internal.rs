@@ -1,4 +1,4 @@
-//! Helpers that the crates of this workspace share. It is not a public API, and may change in any release.
+//! Helpers that the crates of this workspace share. This module is not a public API, and may change in any release.
 //!
 //! This module only re-exports. The code of lock-core imports each item from the module that defines it.
 

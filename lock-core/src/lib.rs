@@ -19,12 +19,12 @@
 //! - A lease is valid until a deadline that is measured from before the request was sent, on a [`Clock`] that keeps
 //!   running during suspend. After the deadline, [`LockGuard::is_held`] returns `false` and [`LockGuard::lost`]
 //!   resolves, even if a request is hanging.
-//! - A lease is extended after a third of its TTL. The first extension comes earlier, and a failed one is retried
-//!   sooner.
+//! - A lease is extended after a third of its TTL. The first extension comes earlier than that, and a failed extension
+//!   is retried after a shorter interval.
 //! - If a guard is dropped, or an acquisition is cancelled or times out, the lock is released, even if the grant
 //!   arrives late.
-//! - Tasks of one client that wait for the same lock are served in FIFO order. Only the first one sends requests, so
-//!   the load on the service does not grow with their number.
+//! - Tasks of one client that wait for the same lock are served in FIFO order. Only the first task in line sends
+//!   requests, so the load on the service does not grow with the number of waiting tasks.
 //! - All of this runs on a dedicated thread, so a busy application does not lose its locks.
 //!
 //! ```
@@ -48,8 +48,8 @@
 //!
 //! # Logs and metrics
 //!
-//! Clients log through `tracing`. Each event has an `event` field such as `lock.lost`. With the `metrics` feature they
-//! also record metrics, whose names start with `lock_`. See `docs/monitoring.md` for the events and metrics.
+//! Clients log through `tracing`. Each event has an `event` field such as `lock.lost`. With the `metrics` feature,
+//! clients also record metrics, whose names start with `lock_`. See `docs/monitoring.md` for the events and metrics.
 //!
 //! # Features
 //!
@@ -59,14 +59,15 @@
 //! - `serde`: (de)serialization of [`BootTime`], [`FencingToken`] and [`LockName`], and serialization of
 //!   [`Capabilities`] and [`Holder`].
 
-// The modules, from the top layer down. Each imports only from those below it, which tests/book checks.
+// The modules, from the top layer down. Each module imports only from the modules below it. A test in tests/book checks
+// this.
 //
 // - `unstable` has what lockctl needs, and `internal` re-exports helpers for the other crates of the workspace.
 // - `test_locks` has the in-memory locks for an application's tests.
 // - `primitives` builds semaphores, sets of locks, leader election and periodic jobs on the client.
 // - `migration` has the backend that holds each lock on two services, and the switch between them.
 // - `client` has what an application uses: the client, a lock, and the guard of a held lock.
-// - `keeper` has the task of each claim, which drives the lifecycle, and the thread that runs these tasks.
+// - `keeper` has the background task that drives each claim's lifecycle, and the thread that runs these tasks.
 // - `takeover` has the protocol of the takeover delay, which a client runs around each grant and release.
 // - `lifecycle` decides when a claim is acquired, extended and released. It is a state machine without I/O.
 // - `lease` has the state that a holder and its keeper share.

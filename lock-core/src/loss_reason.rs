@@ -13,7 +13,7 @@ pub enum LossReason {
     MaxHold,
     /// The client was closed.
     Closed,
-    /// The task that extends the lease is no longer running: the client's runtime was shut down, its backend panicked,
+    /// The task that extends the lease is no longer running: the client's runtime was shut down, the backend panicked,
     /// or this process is a fork.
     Abandoned,
 }

@@ -20,7 +20,7 @@ pub struct LockName(Arc<str>);
 
 impl LockName {
     /// The maximum length of a name, in bytes of UTF-8. It leaves room for escaping and prefixes within the limits of
-    /// every service. The exception is the 255-byte limit on file names, for which long names are hashed.
+    /// every service. The exception is the 255-byte limit on file names, so the file backend hashes long names.
     pub const MAX_BYTES: usize = 512;
 
     /// Validates `name` and creates a lock name.

@@ -23,8 +23,8 @@ impl OwnerId {
         Self(u128::from_le_bytes(bytes))
     }
 
-    /// Generates a batch of IDs, which takes as long as generating one. They must not be used after a fork, since both
-    /// processes would use them.
+    /// Generates a batch of IDs in the time that it takes to generate one. A batch must be discarded after a fork,
+    /// since the parent and the child would otherwise use the same IDs.
     pub(crate) fn random_many() -> [Self; 32] {
         let mut bytes = [[0; 16]; 32];
         getrandom::fill(bytes.as_flattened_mut()).expect("cannot get random bytes from the OS");
@@ -46,7 +46,8 @@ impl fmt::Debug for OwnerId {
 /// Formats the ID as 32 hexadecimal digits.
 impl fmt::Display for OwnerId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Each request has an owner, and `{:032x}` is several times slower.
+        // The digits are written by hand, because an owner is formatted for every request and `{:032x}` is several
+        // times slower.
         const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut digits = [0; 32];
         let (pairs, _) = digits.as_chunks_mut();

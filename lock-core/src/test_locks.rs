@@ -108,8 +108,8 @@ impl TestLocks {
         &self.clock
     }
 
-    /// Acquires a lock from a separate client, which injected faults do not affect. The lock is extended until the
-    /// returned guard is dropped.
+    /// Acquires a lock through a separate client. Injected faults do not affect that client. The lock is extended until
+    /// the returned guard is dropped.
     ///
     /// # Panics
     ///
@@ -138,12 +138,12 @@ impl TestLocks {
         guard.expect("invalid lock name").unwrap_or_else(|| panic!("lock {name:?} has a writer"))
     }
 
-    /// Acquires one permit of a semaphore that has `permits`, as [`hold_elsewhere`](Self::hold_elsewhere) does for a
-    /// lock.
+    /// Acquires one permit of a semaphore with `permits` permits in total, as [`hold_elsewhere`](Self::hold_elsewhere)
+    /// does for a lock.
     ///
     /// # Panics
     ///
-    /// Panics if the name or the number is invalid, or all permits are held.
+    /// Panics if `name` or `permits` is invalid, or all permits are held.
     ///
     /// # Cancel safety
     ///
@@ -153,7 +153,7 @@ impl TestLocks {
         permit.expect("invalid semaphore").unwrap_or_else(|| panic!("all permits of semaphore {name:?} are held"))
     }
 
-    /// Removes the permit with this slot, as [`evict`](Self::evict) does for a lock.
+    /// Removes the permit that occupies `slot`, as [`evict`](Self::evict) does for a lock.
     ///
     /// # Panics
     ///
@@ -169,7 +169,8 @@ impl TestLocks {
     }
 
     /// Removes a lock's grants, as if the service had lost them. The holders are notified, unless [`Op::Watch`] is
-    /// hanging. This also deposes a leader, and makes a set with this lock lost.
+    /// hanging. If the lock belongs to an election, the leader loses its leadership. If it belongs to a set of locks,
+    /// the whole set is lost.
     ///
     /// # Panics
     ///
@@ -304,7 +305,7 @@ impl Backend for TestLocks {
             self.memory.watch(claim, what).await;
             Ok(())
         };
-        // A watch cannot report an error, so an injected failure only makes it return.
+        // A watch cannot report an error, so an injected failure only makes the watch return.
         let _ = self.intercept(Op::Watch, watch).await;
     }
 

@@ -18,7 +18,8 @@ use crate::{Error, ErrorKind, Result};
 pub struct FencingToken(NonZeroU64);
 
 impl FencingToken {
-    /// The largest token, 2^53 - 1. This is the largest safe integer in a double, the only number type of Lua in Redis.
+    /// The largest token, 2^53 - 1. Lua scripts in Redis store every number as a double, and this is the largest safe
+    /// integer in a double.
     pub const MAX: Self = Self(NonZeroU64::new((1 << 53) - 1).expect("not zero"));
 
     /// Creates a token from a number that a service returned.

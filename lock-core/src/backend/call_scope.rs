@@ -8,17 +8,19 @@ use crate::base::lock;
 use crate::{BootTime, Clock};
 
 tokio::task_local! {
-    /// A task-local reaches the backend through any wrapper around it.
+    /// The scope is a task-local, so that the backend can read it no matter which wrappers are around the backend.
     static SCOPE: CallScope;
 }
 
 /// Restarts the client's timeout for the backend call that this task is running.
 ///
 /// A backend calls this after each response in a call that takes several requests. The call then times out only if the
-/// service stops responding, or if an acquire or a release outlasts its claim's TTL. It has no effect in a spawned
-/// task, without a client, or in `extend` and the watches.
+/// service stops responding, or if an acquire or a release outlasts its claim's TTL.
+///
+/// This function has no effect in a spawned task, in a call that was not made by a client, or in `extend`, `watch` and
+/// `watch_holder`.
 pub fn report_progress() {
-    // A backend can also be called without a client.
+    // There is no scope if the backend was called without a client, so ignore that error.
     let _ = SCOPE.try_with(CallScope::report_progress);
 }
 
@@ -49,8 +51,10 @@ impl Progress {
     }
 }
 
-/// The calls for which a task sends requests. A backend passes it on to a task that works for them. If that task sends
-/// one request for several calls, it collects their scopes into one.
+/// The backend calls on whose behalf a task sends requests.
+///
+/// If a backend hands a call's work to another task, it passes the call's scope to that task. If that task sends one
+/// request for several calls, it collects their scopes into a single `CallScope`.
 #[derive(Clone, Debug, Default)]
 pub struct CallScope {
     calls: Vec<Arc<Progress>>,
@@ -62,7 +66,8 @@ impl CallScope {
         Self { calls: vec![Arc::clone(progress)], min_timeout: Duration::ZERO }
     }
 
-    /// Returns the scope of requests whose responses are useful for `timeout`, as in an extension or a handshake.
+    /// Creates a scope in which each request waits at least `timeout` for its response. It is used where a response
+    /// stays useful for that long, as in an extension or a handshake.
     pub fn with_min_timeout(timeout: Duration) -> Self {
         Self { calls: Vec::new(), min_timeout: timeout }
     }
@@ -72,24 +77,27 @@ impl CallScope {
         SCOPE.try_with(Self::clone).unwrap_or_default()
     }
 
-    /// Returns how long this task has to wait for a response, even if `op_timeout` is shorter. The client retries
-    /// an extension meanwhile, so the wait must not delay other calls, or keep resending the request.
+    /// Returns the minimum time that this task must wait for a response, even if `op_timeout` is shorter.
+    ///
+    /// While an extension waits, the client retries it with further calls. So the waiting task must not delay other
+    /// calls, and must not keep resending its own request.
     pub fn min_timeout() -> Duration {
         SCOPE.try_with(|scope| scope.min_timeout).unwrap_or_default()
     }
 
-    /// Returns the time since this task's call started or last reported progress.
+    /// Returns the time since this task's call started or last reported progress. If the scope has several calls,
+    /// returns the shortest such time. If it has none, returns `None`.
     pub fn idle_time() -> Option<Duration> {
         let shortest_idle_time = |scope: &Self| scope.calls.iter().map(|call| call.idle_time()).min();
         SCOPE.try_with(shortest_idle_time).unwrap_or_default()
     }
 
-    /// Runs `requests` for these calls.
+    /// Runs the future `requests` with this scope as the current one.
     pub fn run<F: Future>(self, requests: F) -> impl Future<Output = F::Output> {
         SCOPE.scope(self, requests)
     }
 
-    /// Restarts the timeouts of these calls.
+    /// Restarts the timeout of each call in this scope.
     pub fn report_progress(&self) {
         for call in &self.calls {
             call.report();

@@ -3,13 +3,14 @@ use std::time::Duration;
 
 use crate::LockName;
 
-/// The shortest TTL on any backend. Below it, the allowances for clocks would use up the lease.
+/// The shortest TTL on any backend. With a shorter TTL, the safety margins for clock error would use up the whole
+/// lease.
 const TTL_MIN: Duration = Duration::from_millis(10);
 
-/// A backend's guarantees and limits, in machine-readable form. The conformance suite checks those that need no
-/// failover, clock jump or eviction.
+/// A backend's guarantees and limits, in machine-readable form. The conformance suite checks every guarantee that can
+/// be tested without a failover, a clock jump or an eviction.
 ///
-/// They depend only on the configuration, so they are available without connecting.
+/// Capabilities depend only on the configuration, so they are available without connecting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Capabilities {
@@ -35,7 +36,8 @@ pub struct Capabilities {
     pub ttl_min: Duration,
     /// The maximum TTL that a client may request.
     pub ttl_max: Duration,
-    /// The TTL to which a server with default settings reduces a longer one, if it does.
+    /// The longest TTL that a server with default settings grants. Such a server reduces a longer TTL to this value.
+    /// `None` means that it has no such limit.
     pub default_ttl_limit: Option<Duration>,
     /// Whether the TTL of a held lock can change.
     pub ttl_change: TtlChange,
@@ -51,10 +53,10 @@ pub struct Capabilities {
     pub loss: Notice,
     /// The state that survives a restart of the service.
     pub restart: Restart,
-    /// Whether a failover produces no second holder, as long as the [`assumption`](Self::assumption) holds. This may
+    /// Whether mutual exclusion survives a failover, as long as the [`assumption`](Self::assumption) holds. This may
     /// depend on settings that the preflight [checks](crate::Finding::weaknesses).
     pub is_failover_safe: bool,
-    /// Whether a jump of any wall clock produces no second holder.
+    /// Whether mutual exclusion survives a jump of any wall clock.
     pub is_clock_jump_safe: bool,
     /// Whether the configuration accepts a server that evicts held locks.
     pub allows_eviction: bool,
@@ -67,23 +69,24 @@ pub struct Capabilities {
     /// Whether the backend stores [watermarks](crate::contract#watermarks), which
     /// a [periodic job](crate::Lock::every) needs.
     pub has_watermarks: bool,
-    /// Whether an extension can block on a service that still serves releases, such as while it waits for a replica.
-    /// The client then sends a release without waiting for the claim's pending extension.
+    /// Whether an extension can block, for example to wait for a replica, while the service still handles releases. If
+    /// so, the client sends a release without waiting for the claim's pending extension.
     pub extension_may_block: bool,
-    /// Whether the service grants nothing for [`ttl_max`](Self::ttl_max) after it may have lost locks. A restart then
-    /// produces no second holder, whatever [`restart`](Self::restart) is. Meanwhile, an acquire fails with
-    /// [`Unavailable`](crate::ErrorKind::Unavailable).
+    /// Whether the service has a lock delay: after any event in which it might have lost locks, it grants no lock for
+    /// [`ttl_max`](Self::ttl_max). Mutual exclusion then survives a restart, regardless of [`restart`](Self::restart).
+    /// During the delay, an acquire fails with [`Unavailable`](crate::ErrorKind::Unavailable).
     pub has_lock_delay: bool,
-    /// Whether some locks can be unavailable while others work. During an outage, the client then still sends each
-    /// call's first attempt, and not only a few probes.
+    /// Whether some locks can be unavailable while others work. If so, the client sends the first attempt of every call
+    /// even during an outage. Otherwise it sends only a few probes during an outage.
     pub is_sharded: bool,
     /// The maximum length of a name. A namespace lowers it.
     #[doc(hidden)]
     pub max_name_bytes: usize,
-    /// Whether a failed or pending acquire may hold a part of the lock. The core then replaces the claim after an
-    /// error, and does not wait for a slow call that no caller needs.
+    /// Whether a failed or pending acquire might hold part of the lock, such as the lock on one of a migration's two
+    /// services. If so, the core replaces the claim after an error. It also abandons a slow acquire call once no caller
+    /// is waiting for the result.
     pub(crate) has_partial_grants: bool,
-    /// Set only by a client.
+    /// The client's takeover delay. Only the client sets this field, never a backend.
     pub(crate) takeover_delay: Option<Duration>,
 }
 
@@ -142,7 +145,7 @@ impl Capabilities {
         self.ttl_min.max(TTL_MIN)
     }
 
-    /// Applies what a backend declared through deprecated fields.
+    /// Copies the values that a backend declared in deprecated fields to the fields that replace them.
     #[expect(deprecated)]
     pub(crate) fn normalized(mut self) -> Self {
         if self.ceiling == TtlPer::Session {

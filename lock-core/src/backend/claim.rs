@@ -10,7 +10,8 @@ use crate::{
     report_progress,
 };
 
-/// The prefix of a test lock's name. It is followed by 32 hexadecimal digits.
+/// The name prefix of a trial lock, which the preflight acquires to test the service. The rest of the name is 32
+/// hexadecimal digits.
 pub(crate) const TRIAL_PREFIX: &str = "trial of ";
 
 /// One owner's request for a lock, together with its current state. It is passed to every call for that acquisition.
@@ -35,10 +36,11 @@ pub struct Claim {
     /// Whether the outcome of an earlier call for this claim is unknown: it may have taken effect, or may take effect
     /// later. If so, `place` may be stale, and the backend must look up the claim by its owner.
     pub unsure: bool,
-    /// Set for an extension that is sent in the last eighth of its lease, when there may be no time for another.
+    /// Whether this call is an extension that is sent in the last eighth of the lease. If it fails, there might be no
+    /// time for a retry.
     #[doc(hidden)]
     pub is_last_retry: bool,
-    /// For an acquire that may queue, how much longer its caller waits.
+    /// How much longer the caller is willing to wait for the lock. It is set for an acquire that is allowed to queue.
     #[doc(hidden)]
     pub remaining_wait: Duration,
     /// The fencing token, once the lock has been granted.
@@ -49,7 +51,8 @@ pub struct Claim {
     pub place: Option<Place>,
     /// When the claim was created, by this host's wall clock.
     pub(crate) created: SystemTime,
-    /// Whether this is a claim on a test lock. The name does not prove that, since an application could choose it too.
+    /// Whether this is a claim on a trial lock. `TRIAL_PREFIX` in the name does not prove that, since an application
+    /// could choose such a name too.
     pub(crate) is_trial: bool,
 }
 
@@ -78,9 +81,9 @@ impl Claim {
         }
     }
 
-    /// Creates a claim on a test lock with a random name, which [`preflight`](Backend::preflight) can use to check that
-    /// the service permits lock operations. It must protect nothing, since a backend may grant it during a
-    /// [lock delay](crate::Capabilities::has_lock_delay).
+    /// Creates a claim on a trial lock: a lock with a random name, which [`preflight`](Backend::preflight) can use to
+    /// check that the service permits lock operations. Never use a trial lock to protect a resource, since a backend
+    /// may grant it even during a [lock delay](crate::Capabilities::has_lock_delay).
     pub fn on_trial() -> Self {
         let name = LockName::new(format!("{TRIAL_PREFIX}{}", OwnerId::random())).expect("the name is valid");
         // The TTL is short, in case the release fails.
@@ -93,7 +96,7 @@ impl Claim {
         self.is_trial
     }
 
-    /// Returns the information to store with a waiter. Its time is the start of the wait.
+    /// Returns the information to store with a waiter. Its `since` field is the time at which the wait began.
     #[doc(hidden)]
     pub fn about_waiter(&self) -> About {
         About { since: self.created, ..self.about.clone() }
@@ -108,8 +111,8 @@ impl Claim {
         }
     }
 
-    /// Acquires, extends and releases the lock, to detect an operation that the service rejects before the application
-    /// depends on it.
+    /// Acquires, extends and releases the lock. If the service rejects one of these operations, this reveals it before
+    /// the application depends on that operation.
     ///
     /// # Errors
     ///
@@ -127,10 +130,10 @@ impl Claim {
         };
         report_progress();
 
-        // Request a longer TTL, because the backend might otherwise have nothing to do.
-        let mut longer = claim.clone();
-        longer.ttl *= 2;
-        let extension = backend.extend(&longer).await;
+        // Request a longer TTL, because the backend might skip an extension that does not prolong the grant.
+        let mut with_longer_ttl = claim.clone();
+        with_longer_ttl.ttl *= 2;
+        let extension = backend.extend(&with_longer_ttl).await;
         if let Ok(Extension::Extended { place, .. }) = &extension {
             claim.place.clone_from(place);
         }
@@ -146,7 +149,7 @@ impl Claim {
                 return Ok(());
             }
         }
-        // Another program may have deleted all keys, for example.
+        // This can happen if, for example, another program deletes all keys during the trial.
         Err(Error::new(ErrorKind::Unavailable, "the preflight test lock was not granted or was lost immediately"))
     }
 }
@@ -204,8 +207,8 @@ impl About {
         Self::of(std::process::id())
     }
 
-    /// Returns whether a grant's stored `since` should be updated to that of `latest`. The time is shown in seconds, so
-    /// a smaller difference is not worth a write.
+    /// Returns whether the stored `self.since` of a grant should be updated to `latest.since`. The time is shown in
+    /// whole seconds, so a difference of less than a second is not worth a write.
     #[doc(hidden)]
     pub fn is_outdated_by(&self, latest: &Self) -> bool {
         latest.since.duration_since(self.since).is_ok_and(|wait| wait >= Duration::from_secs(1))
@@ -229,7 +232,8 @@ impl fmt::Display for About {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let since = self.since.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
         write!(f, "{since} {} ", self.pid)?;
-        // A valid host name has no spaces, but the kernel allows them.
+        // Spaces separate the fields, so replace any in the host name with underscores. A valid host name has no
+        // spaces, but the kernel allows them.
         for (i, part) in self.host.split(' ').enumerate() {
             let separator = if i == 0 { "" } else { "_" };
             write!(f, "{separator}{part}")?;
@@ -298,8 +302,8 @@ mod tests {
             let about = About { label, host: "app-3".into(), pid: 7, since };
             assert_eq!(about.to_string().parse::<About>().unwrap(), about);
         }
-        let odd = About { label: None, host: "a b".into(), pid: 7, since };
-        assert_eq!(odd.to_string(), "1700000000123 7 a_b");
+        let spaced_host = About { label: None, host: "a b".into(), pid: 7, since };
+        assert_eq!(spaced_host.to_string(), "1700000000123 7 a_b");
         for line in ["", "x 7 h", "1 7", "18446744073709551615000 7 h"] {
             assert!(line.parse::<About>().is_err(), "{line:?}");
         }

@@ -22,7 +22,7 @@ pub struct Finding {
     pub weaknesses: Vec<Weakness>,
     /// What the service may lack. A configuration that requires the corresponding guarantee gets a warning.
     pub possible_weaknesses: Vec<Weakness>,
-    /// Whether no lock is granted at present, although clients may connect.
+    /// Whether the service currently grants no locks, even though clients can connect to it.
     #[doc(hidden)]
     pub blocks_grants: bool,
 }
@@ -64,7 +64,7 @@ impl Finding {
         Self { level: Level::Refused, remedy: remedy.into(), error: Some(error), ..Self::good(check, found) }
     }
 
-    /// Sets the effect on locks, for a finding where it is not obvious from the observation.
+    /// Sets the effect on locks. Use it if the effect is not obvious from what the check observed.
     #[must_use]
     pub fn with_consequence(mut self, consequence: impl Into<String>) -> Self {
         self.consequence = consequence.into();
@@ -78,7 +78,7 @@ impl Finding {
         self
     }
 
-    /// Adds something that the service may lack, if the check cannot determine that.
+    /// Adds something that the service might lack. Use it if the check cannot tell for certain.
     #[must_use]
     pub fn with_possible_weakness(mut self, weakness: Weakness) -> Self {
         self.possible_weaknesses.push(weakness);

@@ -2,7 +2,8 @@ use std::time::{Duration, SystemTime};
 
 use crate::{About, FencingToken, LockName, Mode};
 
-/// The start of the year 10000, as time since the Unix epoch. RFC 3339 cannot express it, and formatters panic on it.
+/// The start of the year 10000, as time since the Unix epoch. RFC 3339 cannot express times from then on, and
+/// formatters panic on them.
 const END_OF_CALENDAR: Duration = Duration::from_secs(253_402_300_800);
 
 /// The holder of a lock, as reported by the service. Fields that the service cannot provide are `None`.
@@ -21,13 +22,13 @@ pub struct Holder {
     pub host: Option<String>,
     /// The holder's process ID.
     pub pid: Option<u32>,
-    /// When the holder acquired the lock, or a waiter began to wait, by its own wall clock.
+    /// When the holder acquired the lock, by the holder's wall clock. For a waiter, this is when it began to wait.
     pub since: Option<SystemTime>,
     /// The time until the grant expires, unless it is extended. On Redlock, this is an upper bound.
     pub remaining: Option<Duration>,
     /// The holder's mode. If it is shared, the lock may have [other holders](crate::Lock::holders).
     pub mode: Mode,
-    /// In a migration, the service that has this grant if the other one does not.
+    /// During a migration, if only one of the two services has this grant, the name of that service. Otherwise `None`.
     #[doc(hidden)]
     pub only_on: Option<&'static str>,
 }
@@ -87,8 +88,8 @@ impl Holder {
     }
 }
 
-/// Has the fields of `lockctl inspect --json`: `since` is in RFC 3339, and `remaining` is `remaining_ms`. Unknown
-/// values are null.
+/// Serializes the same fields as `lockctl inspect --json`. `since` is formatted as RFC 3339, and `remaining` becomes
+/// the field `remaining_ms`. Unknown values are null.
 #[cfg(feature = "serde")]
 impl serde::Serialize for Holder {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

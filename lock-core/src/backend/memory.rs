@@ -34,9 +34,10 @@ struct Locks {
     tombstones: HashSet<OwnerId>,
     /// When each tombstone expires, oldest first.
     tombstone_expiries: VecDeque<(BootTime, OwnerId)>,
-    /// One counter for all names. Its tokens are unique and increasing, and an unused name needs no state.
+    /// The last token that was issued. All names share this counter, so tokens are unique and increasing, and an unused
+    /// name needs no state.
     last_token: u64,
-    /// Notifies the observers of free locks, which have no slot.
+    /// Signals the next grant of any lock. Observers of a free lock wait for this, because a free lock has no slot.
     next_grant: Option<Arc<Notify>>,
     watermarks: BTreeMap<LockName, u64>,
 }
@@ -46,7 +47,7 @@ struct Slot {
     /// Sorted by token.
     grants: Vec<Granted>,
     queue: VecDeque<Queued>,
-    /// Notifies the watches of this name. The first watch creates it.
+    /// Notifies the watches of this name. It is `None` until the first watch starts.
     changed: Option<Arc<Notify>>,
 }
 
@@ -54,7 +55,8 @@ struct Granted {
     claim: Claim,
     token: FencingToken,
     until: BootTime,
-    /// Notifies only this holder's watch, so that the releases of other readers do not wake it.
+    /// Notifies this holder's watch when the grant ends. Each grant has its own `Notify`, so that the watch is not
+    /// woken when other readers release.
     ended: Option<Arc<Notify>>,
 }
 
@@ -94,7 +96,7 @@ impl Locks {
         Ok(token)
     }
 
-    /// Returns the slot of `name` without its expired grants and queue entries. Creates it if necessary.
+    /// Returns the slot of `name` without its expired grants and queue entries. Creates the slot if necessary.
     fn slot(&mut self, name: &LockName, now: BootTime) -> &mut Slot {
         let slot = self.by_name.entry(name.clone()).or_default();
         slot.grants.retain(|granted| granted.until > now);
@@ -110,7 +112,7 @@ impl Locks {
             slot.queue.remove(position);
         }
         if claim.mode == Mode::Exclusive {
-            // A push would allocate room for four.
+            // An exclusive lock has only one grant, but `push` alone would allocate room for four.
             slot.grants.reserve_exact(1);
         }
         slot.grants.push(Granted { claim: claim.clone(), token, until: now + claim.ttl, ended: None });
@@ -135,7 +137,7 @@ impl Slot {
 
     /// Returns whether no holder and no earlier waiter conflicts with `claim`.
     fn is_available_to(&self, claim: &Claim) -> bool {
-        // All grants have the same mode.
+        // All grants have the same mode, so checking the first one is enough.
         if self.grants.first().is_some_and(|granted| granted.claim.mode.conflicts_with(claim.mode)) {
             return false;
         }
@@ -189,10 +191,11 @@ impl Backend for MemoryBackend {
         }
         let position = slot.queue.iter().position(|queued| queued.owner == claim.owner);
         if slot.is_available_to(claim) {
-            let token = locks.grant(claim, position, now);
-            // The slot may be empty if the tokens have run out.
+            let grant_result = locks.grant(claim, position, now);
+            // `grant` fails if the tokens have run out, which can leave the slot empty. Remove such a slot before
+            // returning the error.
             locks.remove_if_empty(&claim.name);
-            return Ok(Attempt::Granted(Grant::new(token?, until.since(now))));
+            return Ok(Attempt::Granted(Grant::new(grant_result?, until.since(now))));
         }
         let mut contention = Contention::new();
         let conflicting = slot.grants.iter().filter(|granted| granted.claim.mode.conflicts_with(claim.mode));
@@ -265,7 +268,8 @@ impl Backend for MemoryBackend {
             let changed = {
                 let (mut locks, now) = self.locks();
                 let slot = locks.slot(&claim.name, now);
-                let changed = match what {
+                // `None` means that the awaited event has already happened.
+                let notifier = match what {
                     Watching::Grant => slot.grant_of(claim.owner).map(|granted| &mut granted.ended),
                     Watching::Turn => {
                         let is_queued = slot.queue.iter().any(|queued| queued.owner == claim.owner);
@@ -273,13 +277,13 @@ impl Backend for MemoryBackend {
                         if has_to_wait { Some(&mut slot.changed) } else { None }
                     }
                 };
-                let Some(changed) = changed else {
+                let Some(notifier) = notifier else {
                     locks.remove_if_empty(&claim.name);
                     return;
                 };
                 // Subscribe before the mutex is unlocked, so that no change is missed. A watched name has a holder or a
                 // waiter, so its slot is not removed.
-                Arc::clone(changed.get_or_insert_default()).notified_owned()
+                Arc::clone(notifier.get_or_insert_default()).notified_owned()
             };
             changed.await;
         }
@@ -294,8 +298,8 @@ impl Backend for MemoryBackend {
                 if owner.as_ref() != seen.map(|seen| &seen.owner) {
                     return;
                 }
-                let changed = if seen.is_some() { &mut locks.slot(name, now).changed } else { &mut locks.next_grant };
-                Arc::clone(changed.get_or_insert_default()).notified_owned()
+                let notifier = if seen.is_some() { &mut locks.slot(name, now).changed } else { &mut locks.next_grant };
+                Arc::clone(notifier.get_or_insert_default()).notified_owned()
             };
             changed.await;
         }
@@ -311,9 +315,9 @@ impl Backend for MemoryBackend {
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         let (locks, now) = self.locks();
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let held = locks.by_name.range::<LockName, _>((start, Bound::Unbounded));
-        let held = held.filter(|(name, _)| name.as_str().starts_with(prefix));
-        let first_grants = held.filter_map(|(_, slot)| slot.grants.iter().find(|granted| granted.until > now));
+        let after_cursor = locks.by_name.range::<LockName, _>((start, Bound::Unbounded));
+        let matching = after_cursor.filter(|(name, _)| name.as_str().starts_with(prefix));
+        let first_grants = matching.filter_map(|(_, slot)| slot.grants.iter().find(|granted| granted.until > now));
         Ok(Page::last(first_grants.map(|granted| granted.holder(now)).collect()))
     }
 

@@ -76,7 +76,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt>;
 
     /// Like [`try_acquire`](Self::try_acquire), for a claim whose [`mode`](Claim::mode) is [`Mode::Shared`]. The core
-    /// passes no such claim to `try_acquire`. See [Shared locks](crate::contract#shared-locks).
+    /// never passes a shared claim to `try_acquire`. See [Shared locks](crate::contract#shared-locks).
     ///
     /// # Errors
     ///
@@ -106,8 +106,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     /// [`Unavailable`](crate::ErrorKind::Unavailable) if it is unknown whether the claim was removed.
     async fn release(&self, claim: &Claim) -> Result<Release>;
 
-    /// Returns the current holder, or `None` if the lock is not held. Of several holders, it returns the one with the
-    /// lowest fencing token.
+    /// Returns the current holder, or `None` if the lock is not held. If the lock has several holders, this returns the
+    /// one with the lowest fencing token.
     ///
     /// # Errors
     ///
@@ -125,7 +125,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         Ok(Vec::from_iter(self.inspect(name).await?))
     }
 
-    /// Waits until another request may get a different result. This is only a hint: see
+    /// Waits until a new request for the claim might get a different result than the last one. This is only a hint: see
     /// [Watching](crate::contract#watching).
     ///
     /// The default implementation never returns, so the core relies on polling.
@@ -134,8 +134,8 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         std::future::pending().await
     }
 
-    /// Waits until [`inspect`](Self::inspect) may return another holder than `seen`, which is its last result. This is
-    /// only a hint, for [observers](crate::Lock::observe): see [Watching](crate::contract#watching).
+    /// Waits until [`inspect`](Self::inspect) might return a holder other than `seen`, the holder that `inspect` last
+    /// returned. This is only a hint for [observers](crate::Lock::observe): see [Watching](crate::contract#watching).
     ///
     /// The default implementation never returns, so observers rely on polling.
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
@@ -156,7 +156,7 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     }
 
     /// Returns one page of the held locks whose names start with `prefix`, sorted by name. If `after` is set, the page
-    /// starts after that name. Each lock has one item, the result of [`inspect`](Self::inspect).
+    /// starts after that name. The page has one item per lock, which is the result of [`inspect`](Self::inspect).
     ///
     /// # Errors
     ///
@@ -167,13 +167,13 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         Err(Error::unsupported("listing locks"))
     }
 
-    /// Returns the claims in the lock's queue, in its order. They may include the holders. A claim has only an owner
-    /// and a mode, unless the service stores its [`About`].
+    /// Returns the claims in the lock's queue, in queue order. The list may include the current holders. Each item
+    /// reports only the claim's owner and mode, unless the service also stores the claim's [`About`].
     ///
     /// # Errors
     ///
-    /// The default implementation returns [`Unsupported`](crate::ErrorKind::Unsupported), as a backend without a queue
-    /// must. Otherwise as for [`inspect`](Self::inspect).
+    /// The default implementation returns [`Unsupported`](crate::ErrorKind::Unsupported). A backend without a queue
+    /// must return that error too. Otherwise as for [`inspect`](Self::inspect).
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
         let _ = name;
         Err(Error::unsupported("listing waiters"))
@@ -223,8 +223,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         Vec::new()
     }
 
-    /// Runs the part of [`preflight`](Self::preflight) that a client waits for when it connects. By default that is all
-    /// of it. A backend should omit advice, and the checks whose failure the first acquire would report.
+    /// Runs the part of [`preflight`](Self::preflight) that a client waits for when it connects. The default
+    /// implementation runs the whole preflight. A backend should omit checks that only give advice, and checks whose
+    /// failure the first acquire would report anyway.
     async fn quick_preflight(&self, ttl: Duration) -> Vec<Finding> {
         self.preflight(ttl).await
     }
@@ -243,27 +244,32 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         false
     }
 
-    /// Returns the options that the backend has read from its environment, once it has connected. A migration returns
-    /// an item for each of its two services, and any other backend at most one.
+    /// Returns the options that the backend has read from its environment, once it has connected. The migration backend
+    /// returns one item for each of its two services. Any other backend returns at most one item.
     #[doc(hidden)]
     fn resolved_options(&self) -> Vec<ResolvedOptions> {
         Vec::new()
     }
 
-    /// Returns the addresses of the servers, for errors that do not name one. By default there are none.
+    /// Returns the addresses of the servers, which the client adds to errors that do not name a server. The default
+    /// implementation returns an empty list.
     fn server_addresses(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// Names the service in the error for a missing response, if the backend uses several.
+    /// For a backend that uses several services, returns the name of the service that is not responding. The client
+    /// includes that name in the error for a missing response.
     #[doc(hidden)]
     fn unresponsive_service(&self) -> Option<&'static str> {
         None
     }
 
-    /// Returns whether a holder's watch can never delay a call, and returns by itself if its connection is replaced.
-    /// It then continues while a call is slow. This is not a field of `Capabilities`, because a wrapper that adds a
-    /// limit forwards those unchanged.
+    /// Returns whether a holder's watch is independent of the backend's calls. An independent watch never delays a
+    /// call, and returns by itself if its connection is replaced. The client keeps such a watch running while a call is
+    /// slow, instead of dropping it.
+    ///
+    /// This is a method and not a field of `Capabilities`, because a wrapper that adds a limit forwards the
+    /// capabilities unchanged, although its watches might no longer be independent.
     #[doc(hidden)]
     fn has_independent_watches(&self) -> bool {
         false

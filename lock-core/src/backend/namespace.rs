@@ -1,7 +1,8 @@
 //! A layer that keeps the locks and watermarks of a namespace apart from all others on the same service.
 //!
-//! It stores the name `NAME` as `@ns:NAMESPACE/NAME`. A namespace has no slash, so no two of them share a stored name.
-//! Every valid name is also available without a namespace, so the marker is one that applications are unlikely to use.
+//! It stores the name `NAME` as `@ns:NAMESPACE/NAME`. A namespace cannot contain a slash, so two namespaces never share
+//! a stored name. A client without a namespace can use any valid name, including one that starts with the marker
+//! `@ns:`. That marker was therefore chosen as one that applications are unlikely to use.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ pub(crate) fn is_in_namespace(name: &LockName) -> bool {
 #[derive(Debug)]
 pub(crate) struct Namespaced {
     backend: Arc<dyn Backend>,
-    /// The start of every stored name. All of them sort after it.
+    /// The start of every stored name in this namespace. All of those names sort after the prefix itself.
     prefix: LockName,
 }
 
@@ -56,7 +57,7 @@ impl Namespaced {
         Ok(Claim { name: self.stored_name(&claim.name)?, ..claim.clone() })
     }
 
-    /// Returns `None` for a name outside the namespace.
+    /// Removes the prefix from a stored name. Returns `None` for a name outside the namespace.
     fn local_name(&self, stored: &LockName) -> Option<LockName> {
         LockName::from_ref(stored.as_str().strip_prefix(self.prefix.as_str())?).ok()
     }
@@ -69,7 +70,9 @@ impl Namespaced {
         holders.into_iter().filter_map(|holder| self.local_holder(holder)).collect()
     }
 
-    /// A listing starts after the prefix, so a later cursor that lacks it is past the end of the namespace.
+    /// Converts the caller's cursor to the cursor for the wrapped backend. Without a cursor, the listing starts right
+    /// after the prefix. So if the backend returns a cursor without the prefix, the listing has passed the end of the
+    /// namespace.
     fn stored_cursor(&self, after: Option<&LockName>) -> Result<LockName> {
         match after {
             Some(after) => self.stored_name(after),
@@ -113,7 +116,7 @@ impl Backend for Namespaced {
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
-        // The next request reports an invalid name.
+        // If the name is invalid, return immediately. The next request reports the error.
         if let Ok(claim) = self.stored_claim(claim) {
             self.backend.watch(&claim, what).await;
         }

@@ -4,12 +4,12 @@ use tokio::time::timeout;
 
 use crate::{Error, ErrorKind, Result, Timeouts};
 
-/// Waits for a permit until a fifth of `op_timeout` is left of the call's time. A later call might be cancelled in
-/// flight, and would then need a release.
+/// Waits for a permit, but gives up when only a fifth of `op_timeout` remains before the call times out. A request that
+/// was sent any later might be cancelled in flight, and its claim would then need a release.
 ///
 /// # Errors
 ///
-/// `Unavailable`, without effect, if there is no permit by then.
+/// `Unavailable` if no permit becomes free in time. The error is marked as having had no effect.
 pub async fn wait_for_permit(
     permits: &Semaphore,
     timeouts: Timeouts,

@@ -1,12 +1,13 @@
 //! The options that a backend has read from its environment.
 
-/// The URL options with which another process reaches the same locks, whatever its variables and working directory are.
-/// They replace options of the same name, and contain no secret.
+/// The URL options that let another process reach the same locks, regardless of that process's environment variables
+/// and working directory. They replace any options of the same name in the URL, and contain no secret.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ResolvedOptions {
-    /// Options that every release with this backend accepts.
+    /// Options that are accepted by every released version that includes this backend.
     pub for_any_client: Vec<(&'static str, String)>,
-    /// Options that only a nested lockctl gets, because they could break another program that reads the URL.
+    /// Options that are passed only to a lockctl that runs under another lockctl, because these options could break
+    /// another program that reads the URL.
     pub for_lockctl: Vec<(&'static str, String)>,
 }

@@ -43,7 +43,7 @@ impl Grant {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Contention {
-    /// The remaining time of the current grant. The core retries no later than this, even if no watch returns.
+    /// The remaining time of the current grant. The core retries within this time, even if no watch returns.
     pub retry_after: Option<Duration>,
     /// The highest fencing token that the service knows for this name.
     pub token: Option<FencingToken>,

@@ -1,13 +1,16 @@
-//! Keeps a secret out of an error in which the server echoes it.
+//! Removes a secret from an error message, in case the server has echoed the secret in its response.
 use crate::Error;
 use crate::base::MASK;
 
-/// From this many bytes on, the start of a secret counts as an echo that the server has truncated.
+/// A server might truncate the secret that it echoes. So text that matches at least this many bytes at the start of the
+/// secret also counts as an echo.
 const SIGNIFICANT_PREFIX: usize = 8;
 
-/// Masks `secret` in the error of a request that carried it. If it occurs, the error also loses its source.
+/// Masks `secret` in the error of a request that carried it. If anything is masked, the error's source is dropped too,
+/// since the source might also contain the secret.
 pub fn scrub(error: Error, secret: &str) -> Error {
-    // `Error::new` has made the same replacement in the message.
+    // `Error::new` has replaced control characters in the message with spaces. Do the same to the secret, so that it
+    // still matches.
     let secret = secret.replace(char::is_control, " ");
     let secret = secret.trim();
     if secret.is_empty() {
@@ -23,7 +26,8 @@ pub fn scrub(error: Error, secret: &str) -> Error {
         scrubbed.push_str(before);
         let is_in_word = before.ends_with(char::is_alphanumeric) || after.starts_with(char::is_alphanumeric);
         if is_in_word && echo.len() < SIGNIFICANT_PREFIX {
-            // Masking a short secret inside an ordinary word would reveal it.
+            // Leave the text as it is. If a short secret were masked inside an ordinary word, a reader could infer the
+            // secret from the rest of the word.
             scrubbed.push_str(echo);
         } else {
             scrubbed.push_str(MASK);
@@ -34,8 +38,8 @@ pub fn scrub(error: Error, secret: &str) -> Error {
     if scrubbed == message { error } else { error.reworded(scrubbed) }
 }
 
-/// Returns the shortest prefix that has at least [`SIGNIFICANT_PREFIX`] bytes and ends at a character boundary, or all
-/// of a shorter secret.
+/// Returns the shortest prefix that has at least [`SIGNIFICANT_PREFIX`] bytes and ends at a character boundary. If the
+/// secret is shorter than that, returns the whole secret.
 fn significant_prefix(secret: &str) -> &str {
     (SIGNIFICANT_PREFIX..secret.len()).find_map(|end| secret.get(..end)).unwrap_or(secret)
 }

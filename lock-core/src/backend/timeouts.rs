@@ -1,15 +1,17 @@
 use std::time::Duration;
 
-/// Longer than an election after a crash in etcd or ZooKeeper, and allows several attempts within the default TTL.
+/// The default `op_timeout`. It is long enough to outlast an etcd or ZooKeeper election after a crash, and short enough
+/// for several attempts within the default TTL.
 const OP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Leaves time to connect after a DNS lookup of 5 s, which is how long the system's resolver waits for a dead server.
+/// The default `connect_timeout`. The system's resolver waits 5 s for a dead DNS server, and this timeout leaves time
+/// to connect after such a lookup.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Longer timeouts are cut to this, so that adding one to an instant cannot overflow.
+/// The upper limit on both timeouts, so that adding a timeout to an instant cannot overflow.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// The timeouts of a client, from which a backend derives its own: see
+/// The timeouts of a client, from which a backend derives its own timeouts: see
 /// [`Backend::set_timeouts`](crate::Backend::set_timeouts).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -34,7 +36,8 @@ impl Timeouts {
         self.op_timeout - (self.op_timeout / 10).min(Duration::from_millis(500))
     }
 
-    /// Returns for how long transient errors are retried at the start of a job, which is 15 s by default.
+    /// Returns how long the client retries short-lived errors at the start of a job. With the default timeouts, that is
+    /// 15 s.
     pub(crate) fn retry_period(&self) -> Duration {
         self.connect_timeout + self.op_timeout.min(self.connect_timeout)
     }

@@ -20,7 +20,8 @@ impl OffsetTokens {
         Self { backend, offset }
     }
 
-    /// Returns the claim with the service's own tokens. A token below the offset is not from this service.
+    /// Returns a copy of the claim with the offset subtracted from its tokens. A token that does not exceed the offset
+    /// cannot have come from this service, so it becomes `None`.
     fn service_claim(&self, claim: &Claim) -> Claim {
         let token = claim.token.and_then(|token| self.service_token(token));
         let above = claim.above.and_then(|token| self.service_token(token));
@@ -60,7 +61,8 @@ impl OffsetTokens {
                 grant.token = match self.client_token(grant.token) {
                     Ok(token) => token,
                     Err(error) => {
-                        // The client sends no release after this error, so the lock would stay held until it expires.
+                        // The client sends no release after this error, so release the lock here. Otherwise it would
+                        // stay held until it expires.
                         let granted = Claim { token: Some(grant.token), place: grant.place, ..claim };
                         self.backend.release(&granted).await?;
                         return Err(error);
@@ -120,7 +122,7 @@ impl Backend for OffsetTokens {
         let Some(only) = only else { return self.backend.force_release(name, None).await };
         match self.service_token(only) {
             Some(token) => self.backend.force_release(name, Some(token)).await,
-            // No holder on this service has such a token. Passing `None` on would release any holder.
+            // No holder on this service has such a token. Calling the backend with `None` would release every holder.
             None => Ok(Release::NotHeld),
         }
     }
@@ -210,8 +212,8 @@ mod tests {
         let store = MemoryBackend::new();
         let lock = client(&store, OFFSET).lock("a");
         let guard = lock.acquire().await.unwrap();
-        // Two traps: `OFFSET` minus the offset is no token, which must not match every holder. And 1 is the holder's
-        // token at the service.
+        // None of these tokens may match. `OFFSET` becomes 0 at the service, which is invalid and must not be treated
+        // as "any token". 1 is the holder's token at the service, but not at the client.
         for other in [OFFSET, 1, OFFSET + 2] {
             let other = FencingToken::new(other).unwrap();
             assert_eq!(lock.force_release(Some(other)).await.unwrap(), Release::NotHeld);

@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use crate::{Error, ErrorKind, FencingToken, LockName, Page, Result};
 
-/// Returns the distinct `names` that follow `after`, as the only page of a listing.
+/// Returns the `names` that sort after `after`, in order and without duplicates. The result is a single, final page.
 pub fn names_after(names: impl IntoIterator<Item = LockName>, after: Option<&LockName>) -> Page<LockName> {
     let names = names.into_iter().filter(|name| after.is_none_or(|after| name > after));
     Page::last(BTreeSet::from_iter(names).into_iter().collect())

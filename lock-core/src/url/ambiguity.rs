@@ -1,21 +1,23 @@
 //! Detects pasting mistakes in the parts of a URL that select a namespace.
 //!
-//! Released clients use such text literally. Correcting it would move upgraded clients to other locks, so it is
-//! refused, and its percent-encoded form keeps the literal meaning.
+//! Released versions of the client use such text literally. If this version corrected the mistake, upgraded clients
+//! would use different locks than older ones. So the parser refuses the text. A user who means it literally can
+//! percent-encode it.
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::display::is_secret;
 use crate::LockUrl;
 use crate::base::{URL_LIMIT, is_invisible};
 
-/// The options whose value is a single name or path. Those of other backends may be lists or nested URLs.
+/// The options whose value is a single name or path. Only these get all checks, because the options of other backends
+/// may be lists or nested URLs.
 const SINGLE_VALUED: [&str; 8] =
     ["prefix", "schema", "lock_schema", "ca", "cert", "key", "password_file", "sentinel_password_file"];
 
 /// The characters that separate hosts and options in the syntax of other tools.
 const SEPARATORS: [char; 6] = [',', ';', ' ', '&', '?', '|'];
 
-/// The start of a command-line flag, also after a word processor has replaced it.
+/// The characters that start a command-line flag: a hyphen, or a dash that a word processor has substituted for it.
 const DASHES: [char; 3] = ['-', '–', '—'];
 
 pub(super) const QUOTES: [char; 7] = ['"', '\'', '`', '‘', '’', '“', '”'];
@@ -77,7 +79,7 @@ impl Ambiguity {
         None
     }
 
-    /// Finds an option or another location that follows a separator.
+    /// Finds a separator that is followed by something that looks like an option or a second location.
     fn find_second_item(text: &str, has_hosts: bool) -> Option<Self> {
         let mut items = text.split(SEPARATORS);
         let first = items.next()?;
@@ -86,7 +88,7 @@ impl Ambiguity {
             let word = item.split_once('/').map_or(item, |(before_slash, _)| before_slash);
 
             if let Some((name, _)) = word.split_once('=') {
-                // `env=prod,team=a` is a single name.
+                // A list of labels, such as `env=prod,team=a`, is one valid name and not a misplaced option.
                 let is_label = separator == ',' && first.contains('=') && !is_secret(name);
                 if !is_label {
                     return Some(Self::MisplacedOption(separator));
@@ -156,11 +158,11 @@ impl Ambiguity {
             Self::MisplacedOption(c) => (c, format!("an option after {c:?}; write options as ?name=value&name=value")),
         };
         let encoded = utf8_percent_encode(&character.to_string(), NON_ALPHANUMERIC).to_string();
-        let literal = match literal_form(url) {
-            Some(url) => format!(" ({url})"),
-            None => String::new(),
-        };
-        format!("{part} has {cause}; to use the text literally, write {encoded} for {character:?}{literal}")
+        let message = format!("{part} has {cause}; to use the text literally, write {encoded} for {character:?}");
+        match literal_form(url) {
+            Some(encoded_url) => format!("{message} ({encoded_url})"),
+            None => message,
+        }
     }
 }
 
@@ -168,7 +170,8 @@ fn is_flag(word: &str) -> bool {
     word.strip_prefix(DASHES).is_some_and(|name| !name.is_empty())
 }
 
-/// Returns `url` percent-encoded, if its namespace can be shown in full. A part of it would select other locks.
+/// Returns `url` in its percent-encoded form, for the user to copy. Returns `None` if the namespace cannot be shown in
+/// full, because a URL with only part of the namespace would select different locks.
 fn literal_form(url: &LockUrl) -> Option<String> {
     let mut values = url.options().map(|(_, value)| value).chain([url.path()]);
     if !values.all(has_only_addresses) {
@@ -178,7 +181,8 @@ fn literal_form(url: &LockUrl) -> Option<String> {
     if text.len() <= URL_LIMIT { Some(text) } else { None }
 }
 
-/// Returns whether all items after the first look like hosts, paths or URLs. Others could be misplaced credentials.
+/// Splits `value` at separators, and returns whether all items after the first look like hosts, paths or URLs. Any
+/// other item could be a misplaced credential, which must not be shown.
 fn has_only_addresses(value: &str) -> bool {
     let items = value.split(|c| SEPARATORS.contains(&c) || is_invisible(c));
     items.skip(1).all(looks_like_address)

@@ -23,7 +23,7 @@ impl Credentials {
         Self { user: None, password: Secret::new(password), session_token: None }
     }
 
-    /// Sets the user, for services that issue a new one with each password.
+    /// Sets the user. This is for services that issue a new user name with each password.
     #[must_use]
     pub fn with_user(mut self, user: impl Into<String>) -> Self {
         self.user = Some(user.into());
@@ -42,9 +42,12 @@ type Fetch = dyn Fn() -> Pin<Box<dyn Future<Output = Result<Credentials>> + Send
 
 /// An async source of short-lived credentials, such as IAM tokens.
 ///
-/// A backend calls it for each new connection, within `connect_timeout` and possibly concurrently. Kubernetes and S3
-/// call it once a minute, and after a rejection. It runs on the client's runtime, so it must not block, and it should
-/// cache a token that is expensive to get.
+/// A backend calls the provider for each new connection. Each call must finish within `connect_timeout`, and calls may
+/// run concurrently. The Kubernetes and S3 backends call the provider once a minute, and after the server rejects the
+/// credentials.
+///
+/// The provider runs on the client's runtime, so it must not block. If a token is expensive to get, the provider should
+/// cache it.
 ///
 /// ```
 /// use lock_core::{Credentials, CredentialsProvider};
@@ -52,11 +55,12 @@ type Fetch = dyn Fn() -> Pin<Box<dyn Future<Output = Result<Credentials>> + Send
 /// # async fn fetch_token() -> std::io::Result<String> { Ok(String::new()) }
 /// let provider = CredentialsProvider::new(|| async { fetch_token().await.map(Credentials::new) });
 /// ```
-// The assertion keeps the configurations that contain a provider unwind safe.
+// `AssertUnwindSafe` is needed so that a configuration type that contains a provider is still unwind safe.
 pub struct CredentialsProvider(AssertUnwindSafe<Arc<Fetch>>);
 
 impl CredentialsProvider {
-    /// Returns a provider that calls `fetch`. An error of `fetch` is reported and logged, so it must contain no secret.
+    /// Returns a provider that calls `fetch`. Errors from `fetch` are returned to the caller and logged, so they must
+    /// not contain a secret.
     pub fn new<F, E>(fetch: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<Credentials, E>> + Send + 'static,

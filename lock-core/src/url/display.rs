@@ -22,9 +22,11 @@ pub(super) fn is_secret(option: &str) -> bool {
 fn is_harmless(option: &str, value: &str) -> bool {
     match option {
         "prefix" => true,
-        // As in `kubernetes-admin@kubernetes`. Credentials before an '@' would have a colon.
+        // A context name can contain an '@', as in `kubernetes-admin@kubernetes`. Such a name is shown only if it has
+        // no colon, since `user:password@host` would have one.
         "context" if value.contains('@') => value.chars().all(|c| c.is_ascii_alphanumeric() || "-._@".contains(c)),
-        // A cloud provider's contexts have colons and slashes. A URL with credentials has an '@' or a '='.
+        // Colons and slashes are allowed, because the context names of cloud providers contain them. A URL with
+        // credentials is still masked, because it contains an '@' or a '='.
         "context" | "endpoint" | "server" | "sse" => {
             value.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/[]".contains(c))
         }
@@ -35,7 +37,8 @@ fn is_harmless(option: &str, value: &str) -> bool {
         | "ssl-mode" | "ssl_cert_reqs" | "sslmode" | "tls_server_name" | "tls_verify" => {
             value.trim().chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
         }
-        // Any other value could be the contents of the file, or include credentials.
+        // Show these options only if the value is a plain absolute path. Any other value could be the contents of the
+        // file, or include credentials.
         "ca"
         | "cert"
         | "host"
@@ -55,7 +58,8 @@ impl fmt::Display for LockUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:", self.scheme)?;
         let has_userinfo = self.user.is_some() || self.password.is_some();
-        // Without an authority, a path that begins with two slashes would read as one.
+        // A path that begins with two slashes needs an empty authority before it. Otherwise the start of the path would
+        // be parsed as the authority.
         if has_userinfo || !self.hosts.is_empty() || self.path.starts_with("//") {
             f.write_str("//")?;
         }
@@ -65,7 +69,8 @@ impl fmt::Display for LockUrl {
             Some(user) if has_password || (self.shows_role.is_set && is_plain_role(user)) => {
                 write!(f, "{}", utf8_percent_encode(user, IN_USER))?
             }
-            // Redis clients read `scheme://word@host` as a password.
+            // Mask a user that has no password, because Redis clients read the `word` in `scheme://word@host` as a
+            // password.
             Some(_) => f.write_str(MASK)?,
             None => {}
         }

@@ -1,10 +1,11 @@
-//! Translates the connection strings of MySQL drivers that are not URLs. None of them is a valid lock URL as it stands.
+//! Translates the MySQL connection strings of JDBC and Go to lock URLs. No such string is a valid lock URL without
+//! translation.
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-/// Returns the lock URL for a string of JDBC or Go.
+/// Returns the lock URL for a JDBC or Go connection string, or `None` for any other text.
 pub(super) fn translate(text: &str) -> Option<String> {
     match text.strip_prefix("jdbc:") {
-        // The scheme keeps the driver, since some options mean something else in each.
+        // Keep the driver's name in the scheme, since the meaning of some options differs between drivers.
         Some(url) if url.starts_with("mysql://") || url.starts_with("mariadb://") => Some(format!("jdbc+{url}")),
         Some(_) => None,
         None => from_go(text),
@@ -13,7 +14,7 @@ pub(super) fn translate(text: &str) -> Option<String> {
 
 /// Translates `user:password@tcp(host:port)/database?options`, or the same with `unix(/path)`.
 fn from_go(text: &str) -> Option<String> {
-    // The driver reads from the end, so that a password needs no escapes.
+    // Search from the end, as the Go driver does, so that a password needs no escapes.
     let at_sign = text.rfind("@tcp(").max(text.rfind("@unix("))?;
     let userinfo = encode_go_userinfo(&text[..at_sign])?;
     let (network, rest) = text[at_sign + 1..].split_once('(')?;
@@ -31,7 +32,8 @@ fn from_go(text: &str) -> Option<String> {
 
 /// Converts `user[:password]` to its form in a URL. Returns `None` if it starts with a scheme other than `mysql://`.
 fn encode_go_userinfo(userinfo: &str) -> Option<String> {
-    // golang-migrate adds the scheme, and decodes the user and the password. The driver itself does not.
+    // A string that starts with `mysql://` is for golang-migrate. Unlike the Go driver, that tool percent-decodes the
+    // user and the password, so they are already encoded here.
     if let Some(encoded) = userinfo.strip_prefix("mysql://") {
         return Some(encoded.to_owned());
     }

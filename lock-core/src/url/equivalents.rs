@@ -1,4 +1,4 @@
-//! Names a backend's equivalent of an option that belongs to another backend.
+//! Suggests a replacement when a URL uses an option that belongs to a different backend.
 
 /// The options that select a set of locks on a server.
 const LOCATION: &[&str] = &["prefix", "lock_schema", "schema", "namespace"];
@@ -15,18 +15,19 @@ const TLS_SETTINGS: [&[&str]; 5] = [
     &["tls_server_name"],
 ];
 
+/// The options that select a database.
 const DATABASE: &[&str] = &["db", "dbname", "database"];
 
 /// What a backend reads from its URLs.
 pub(super) struct Accepted<'a> {
     pub(super) options: &'a [&'static str],
     pub(super) has_hosts: bool,
-    /// The part of the URL that selects a set of locks, unless an option does.
+    /// The name of the URL part that selects a set of locks, for a backend that does not use an option for this.
     pub(super) location: Option<&'static str>,
 }
 
 impl Accepted<'_> {
-    /// Returns what to write in place of the `unknown` option.
+    /// Returns advice on what to write in place of the `unknown` option, or `None` if there is no equivalent.
     pub(super) fn equivalent(&self, unknown: &str) -> Option<String> {
         if LOCATION.contains(&unknown) {
             return Some(self.location_advice());
@@ -46,20 +47,21 @@ impl Accepted<'_> {
             return None;
         }
         let standard_name = group.first()?;
-        let subject = if unknown == *standard_name {
-            "it".to_owned()
-        } else {
-            format!("the equivalent is {standard_name}=, which")
-        };
-        Some(format!("{subject} requires a scheme with TLS, such as rediss:// or etcds://"))
+        if unknown == *standard_name {
+            return Some("it requires a scheme with TLS, such as rediss:// or etcds://".to_owned());
+        }
+        Some(format!(
+            "the equivalent is {standard_name}=, which requires a scheme with TLS, such as rediss:// or etcds://"
+        ))
     }
 
     fn location_advice(&self) -> String {
-        // Clients that already use the service would not exclude one that adds a namespace.
-        let portable = "for new locks, the configuration's field namespace works on every backend";
+        // Recommend a namespace only for new locks. A client that adds a namespace uses different locks than the
+        // clients that already use the service, so there would be no mutual exclusion between them.
+        let namespace_advice = "for new locks, the configuration's field namespace works on every backend";
         match self.option_in(LOCATION).or(self.location.map(str::to_owned)) {
-            Some(own) => format!("the equivalent is {own}; {portable}"),
-            None => portable.to_owned(),
+            Some(equivalent) => format!("the equivalent is {equivalent}; {namespace_advice}"),
+            None => namespace_advice.to_owned(),
         }
     }
 

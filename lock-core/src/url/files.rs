@@ -8,17 +8,18 @@ use tokio::task::spawn_blocking;
 use crate::base::show_path;
 use crate::{Error, ErrorKind, Result};
 
-/// The size limit of a Kubernetes ConfigMap or Secret. Parsed TOML can be several hundred times larger than its text.
+/// The size limit for a text file, in MiB. It equals the limit of a Kubernetes ConfigMap or Secret. It is kept low
+/// because parsed TOML can be several hundred times larger than its text.
 const TEXT_MIB: usize = 1;
 
-/// A system's whole CA bundle has about 200 KiB.
+/// The size limit for a file with certificates, in MiB. For comparison, a system's whole CA bundle is about 200 KiB.
 const PEM_MIB: usize = 16;
 
 /// Reads a configuration or password file.
 ///
 /// # Errors
 ///
-/// If the file is unreadable, too large or not text. The error contains neither its path nor its contents.
+/// Fails if the file is unreadable, too large or not text. The error contains neither the file's path nor its contents.
 pub fn read_text(path: &Path) -> io::Result<String> {
     String::from_utf8(read(path, TEXT_MIB)?).map_err(|_| invalid_encoding())
 }
@@ -57,7 +58,8 @@ pub async fn read_files<T: Send + 'static>(read: impl FnOnce() -> Result<T> + Se
     spawn_blocking(read).await.unwrap_or_else(|stopped| Err(Error::new(ErrorKind::Unavailable, stopped.to_string())))
 }
 
-/// Reads a file or pipe without its byte order mark. UTF-16, which Windows PowerShell writes, is converted to UTF-8.
+/// Reads a file or pipe, and removes any byte order mark. UTF-16, which Windows PowerShell writes, is converted to
+/// UTF-8.
 fn read(path: &Path, limit_mib: usize) -> io::Result<Vec<u8>> {
     let limit = limit_mib * 1024 * 1024;
     let mut bytes = Vec::new();

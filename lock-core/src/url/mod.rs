@@ -41,9 +41,9 @@ pub use self::tls::Tls;
 /// A path or option that looks like a copy-and-paste mistake, such as a trailing space or a second host, is rejected
 /// unless it is percent-encoded. Other whitespace around the URL is ignored. The maximum length is 64 KiB.
 ///
-/// `Display` masks the password, a user without a password or `password_file`, and options whose names suggest a
-/// secret. Apart from that, its output parses to the same URL. `Debug` and the alternate form `{:#}` are meant for
-/// logs: they show only the option values that are known to be harmless.
+/// `Display` masks the password, and the value of any option whose name suggests a secret. It also masks the user if
+/// the URL has neither a password nor `password_file`. Apart from that, its output parses to the same URL. `Debug` and
+/// the alternate form `{:#}` are meant for logs: they show only the option values that are known to be harmless.
 ///
 /// ```
 /// use lock_core::LockUrl;
@@ -62,12 +62,15 @@ pub struct LockUrl {
     hosts: Vec<Host>,
     path: String,
     options: Vec<(String, String)>,
-    /// The options that the client reads, which an error lists as valid.
+    /// The names of the options that the client reads instead of the backend. The error for an unknown option includes
+    /// them in its list of valid options.
     client_options: Vec<&'static str>,
+    /// Whether a user without a password is shown instead of masked, provided that it looks like a database role.
     shows_role: DisplayFlag,
 }
 
-/// Affects how a URL is formatted, but not which URLs are equal.
+/// A flag that only affects how a URL is formatted. All values compare as equal, so the flag has no effect on the
+/// equality of URLs.
 #[derive(Clone, Default, Eq)]
 struct DisplayFlag {
     is_set: bool,

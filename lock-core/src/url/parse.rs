@@ -1,4 +1,5 @@
-//! The URL parser. Any part of a malformed URL could be a password, so errors name parts by position and quote none.
+//! The URL parser. Any part of a malformed URL could be a password, so an error identifies a part by its position and
+//! never quotes it.
 use std::net::Ipv6Addr;
 use std::str::FromStr;
 
@@ -17,11 +18,14 @@ const HOST_LIMIT: usize = 255;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// The options in which an `@` needs no escape: kubeadm's context has one, and so do the users and passwords of JDBC
-/// URLs. Anywhere else, it may end a password that has an unescaped `?`.
+/// The options whose values may contain an unescaped `@`. kubeadm's context name contains an `@`, and so do users and
+/// passwords in JDBC URLs.
+///
+/// An `@` in any other option is rejected. It could be the `@` after a password with an unescaped `?`, in which case
+/// the rest of the password would be mistaken for options.
 const MAY_HAVE_AT_SIGN: [&str; 3] = ["context", "password", "user"];
 
-/// The error is the reason why the URL is invalid.
+/// The result of a parsing step. The `String` is the reason why the URL is invalid.
 type Parsed<T> = Result<T, String>;
 
 impl FromStr for LockUrl {
@@ -38,8 +42,8 @@ impl FromStr for LockUrl {
 }
 
 fn parse_unambiguous(text: &str) -> Parsed<LockUrl> {
-    // Text that is well-formed as it stands is never trimmed: for released clients, its trailing space is a part of the
-    // namespace.
+    // Trim the text only if it fails to parse. If it parses with a trailing space, released versions of the client
+    // treat that space as part of the namespace, so trimming it would select different locks.
     let (url, raw) = match parse(text) {
         Ok(parsed) => parsed,
         Err(_) => parse(text.trim_start_matches(BYTE_ORDER_MARK).trim())?,
@@ -81,16 +85,17 @@ fn parse(text: &str) -> Parsed<(LockUrl, Raw<'_>)> {
     let (scheme, rest) = split_scheme(text)?;
     let (location, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (authority, path) = match location.strip_prefix("//") {
-        Some(location) => location.split_at(location.find('/').unwrap_or(location.len())),
+        Some(after_slashes) => after_slashes.split_at(after_slashes.find('/').unwrap_or(after_slashes.len())),
         None => ("", location),
     };
-    // Checked first, since an '@' in such a password would make its second half the host.
+    // Check for `host,password=...` before splitting at '@'. If that password contained an '@', the text after the '@'
+    // would be mistaken for the host.
     if has_password_option(authority) {
         return Err("password= follows a host; expected user:password@host, with %3D for '=' in a password".to_owned());
     }
     let (userinfo, hosts) = authority.split_once('@').unwrap_or(("", authority));
-    for (part, text) in [("user or password", userinfo), ("hosts", hosts), ("path", path)] {
-        check_escapes(part, text, &['@', '#'])?;
+    for (part_name, part) in [("user or password", userinfo), ("hosts", hosts), ("path", path)] {
+        check_escapes(part_name, part, &['@', '#'])?;
     }
     for option in query.split('&') {
         let may_have_at_sign = option.split_once('=').is_some_and(|(name, _)| MAY_HAVE_AT_SIGN.contains(&name));
@@ -117,7 +122,7 @@ fn has_password_option(authority: &str) -> bool {
     normalized.contains(",password=")
 }
 
-/// Returns the user and the password. An empty user counts as none, but an empty password does not.
+/// Returns the user and the password. An empty user becomes `None`, but an empty password is kept.
 fn parse_userinfo(userinfo: &str) -> Parsed<(Option<String>, Option<Secret>)> {
     let (user, password) = match userinfo.split_once(':') {
         Some((user, password)) => (user, Some(password)),
@@ -150,7 +155,7 @@ fn split_scheme(text: &str) -> Parsed<(&str, &str)> {
         if rest.is_empty() || rest.starts_with(['/', '?']) {
             return Ok((scheme, rest));
         }
-        // A digit after the colon suggests `host:port` without a scheme.
+        // A digit after the colon suggests `host:port` without a scheme, which is reported below as a missing scheme.
         if !rest.starts_with(|c: char| c.is_ascii_digit()) {
             return Err(invalid("no '/' follows the scheme"));
         }
@@ -187,25 +192,26 @@ fn parse_host(text: &str) -> Result<Host, &'static str> {
     if text.contains(|c| c == ' ' || is_invisible(c)) {
         return Err("has a space or an invisible character; expected host or host:port, separated by commas");
     }
-    let (name, port) = if let Some(bracketed) = text.strip_prefix('[') {
+    // `port_suffix` is the text after the name, including the colon.
+    let (name, port_suffix) = if let Some(bracketed) = text.strip_prefix('[') {
         match bracketed.split_once(']') {
-            Some((address, port)) if address.parse::<Ipv6Addr>().is_ok() => (address, port),
+            Some((address, port_suffix)) if address.parse::<Ipv6Addr>().is_ok() => (address, port_suffix),
             _ => return Err("is not an IPv6 address in brackets"),
         }
     } else {
-        let (name, port) = text.split_at(text.find(':').unwrap_or(text.len()));
+        let (name, port_suffix) = text.split_at(text.find(':').unwrap_or(text.len()));
         if name.is_empty() {
             return Err("is empty; expected host or host:port, separated by commas");
         }
         if name.len() > HOST_LIMIT || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) {
             return Err("has an invalid name; expected at most 255 ASCII letters, digits, '-', '.' and '_'");
         }
-        (name, port)
+        (name, port_suffix)
     };
-    if port.is_empty() {
+    if port_suffix.is_empty() {
         return Ok(Host { name: name.to_owned(), port: None });
     }
-    let Some(port) = parse_port(port) else {
+    let Some(port) = parse_port(port_suffix) else {
         return Err("has an invalid port; expected 1 to 65535, an IPv6 address in brackets, and a password before '@'");
     };
     Ok(Host { name: name.to_owned(), port: Some(port) })
@@ -235,8 +241,8 @@ fn parse_options(query: &str) -> Parsed<Vec<(String, String)>> {
             _ => return Err(format!("{part} is not of the form name=value")),
         };
         let name = decode(&part, name)?;
-        if let Some(earlier) = options.iter().position(|(earlier, _)| *earlier == name) {
-            return Err(format!("{part} has the same name as option {}; keep one of them", earlier + 1));
+        if let Some(index) = options.iter().position(|(earlier_name, _)| *earlier_name == name) {
+            return Err(format!("{part} has the same name as option {}; keep one of them", index + 1));
         }
         options.push((name, decode(&part, value)?));
     }

@@ -34,17 +34,18 @@ impl Password {
             Self::InFile(file) => match read_text(file) {
                 Ok(text) => Ok(Secret::new(text.trim_end_matches(['\r', '\n']))),
                 Err(error) => {
-                    // A value that does not look like a path could be the password itself.
+                    // Mask a value that does not look like a path, since it could be the password itself.
                     let is_path = file.is_absolute() || file.ancestors().any(Path::exists);
-                    let file = if is_path { show_path(file) } else { format!("{MASK} in the working directory") };
-                    Err(Error::new(ErrorKind::InvalidConfig, format!("cannot read the password file {file}: {error}")))
+                    let shown_path = if is_path { show_path(file) } else { format!("{MASK} in the working directory") };
+                    let message = format!("cannot read the password file {shown_path}: {error}");
+                    Err(Error::new(ErrorKind::InvalidConfig, message))
                 }
             },
         }
     }
 
-    /// Reads the password, along with a probable cause to report if the server rejects it. A suspicious password is
-    /// returned unchanged, since it may be correct.
+    /// Reads the password. If the password looks like a mistake, also returns a hint, which the caller reports if the
+    /// server rejects the password. The password itself is returned unchanged, since it might be correct.
     #[doc(hidden)]
     pub fn read_with_hint(&self) -> Result<(Secret, Option<&'static str>)> {
         let password = self.read()?;

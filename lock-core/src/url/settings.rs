@@ -31,6 +31,7 @@ pub struct Settings<'a> {
     parts_read: PartsRead,
     /// The options that the backend has read, whether or not the URL has them.
     options: Vec<&'static str>,
+    /// The name of the URL part that selects a set of locks, if the backend has called `name_location`.
     location: Option<&'static str>,
 }
 
@@ -84,7 +85,8 @@ impl<'a> Settings<'a> {
         self.url.options().find(|(given, _)| *given == name).map(|(_, value)| value)
     }
 
-    /// Reads another tool's option, which the error for an unknown option lists only if it is present.
+    /// Reads an option that is accepted for compatibility with another tool. The error for an unknown option lists
+    /// `name` among the valid options only if the URL contains `name`.
     #[doc(hidden)]
     pub fn unlisted(&mut self, name: &'static str) -> Option<&'a str> {
         let (_, value) = self.url.options().find(|(given, _)| *given == name)?;
@@ -161,7 +163,8 @@ impl<'a> Settings<'a> {
         Ok(())
     }
 
-    /// Names the part of the URL that selects a set of locks, for the error about another backend's `prefix`.
+    /// Records which part of the URL selects a set of locks on this backend. If the URL has another backend's option
+    /// for that purpose, such as `prefix`, the error suggests `part` instead.
     #[doc(hidden)]
     pub fn name_location(&mut self, part: &'static str) {
         self.location = Some(part);
@@ -172,7 +175,7 @@ impl<'a> Settings<'a> {
     /// # Errors
     ///
     /// [`ErrorKind::InvalidConfig`] for the first part or option that was not read. For an unknown option, the message
-    /// names this backend's equivalent, or lists the supported ones.
+    /// names this backend's equivalent, or lists the supported options.
     pub fn finish(self) -> Result<()> {
         if !self.parts_read.user && self.url.user().is_some() {
             return Err(self.invalid("this backend does not accept a user"));
@@ -200,7 +203,8 @@ impl<'a> Settings<'a> {
     }
 
     fn remedy_for_unknown_option(&self, name: &str) -> String {
-        // If the backend has an option for a password, `name` may be a misspelling of it.
+        // An unknown option that looks like a password usually belongs before the host. But if the backend has its own
+        // password option, `name` might be a misspelling of that option, so that advice is skipped.
         let has_secret_option = self.options.iter().any(|option| is_secret(option));
         if self.parts_read.password && is_secret(name) && !has_secret_option {
             return format!("put the password before the host, as in {}://user:password@host", self.url.scheme());

@@ -35,7 +35,7 @@ impl Tls {
         self
     }
 
-    /// Verifies the server's certificate against this name instead of the host, and sends it as the SNI.
+    /// Verifies the server's certificate against `name` instead of the host name, and sends `name` as the SNI.
     #[must_use]
     pub fn with_server_name(mut self, name: impl Into<String>) -> Self {
         self.server_name = Some(name.into());
@@ -49,7 +49,7 @@ impl Tls {
         self
     }
 
-    /// Returns the name that replaces the host, if one is set.
+    /// Returns the name that the server's certificate is verified against instead of the host name, if one is set.
     pub fn server_name(&self) -> Option<&str> {
         self.server_name.as_deref()
     }
