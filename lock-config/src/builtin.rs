@@ -11,15 +11,16 @@ use crate::setup::Catalog;
 /// A built-in scheme, whether or not its backend is in this build.
 #[derive(Default)]
 pub(crate) struct Description {
-    /// Also the name of its cargo feature.
+    /// The scheme's name, which is also the name of its cargo feature.
     pub(crate) name: &'static str,
-    /// Separated by spaces.
+    /// The scheme's alternative names, separated by spaces.
     aliases: &'static str,
-    /// The schemes in the URLs of other drivers, separated by spaces. They are accepted, but not listed.
+    /// The schemes in the URLs of other drivers, separated by spaces. They are accepted, but the error for an unknown
+    /// scheme does not list them.
     driver_schemes: &'static str,
     about: &'static str,
     example: &'static str,
-    /// Whether it has no server, and so no timeout options.
+    /// Whether the backend works without a server. If so, its URLs have no timeout options.
     is_local: bool,
     /// The default port, if the URL's hosts are servers.
     pub(crate) port: Option<u16>,
@@ -33,7 +34,7 @@ pub(crate) struct Description {
 /// What the path of a URL means.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum PathKind {
-    /// Any path is valid, and selects other locks.
+    /// Any path is valid, and each path selects a separate set of locks.
     #[default]
     Namespace,
     DatabaseNumber,
@@ -68,14 +69,15 @@ fn conditions(conditions: &'static [(Weakness, &'static str)]) -> Catalog {
 }
 
 pub(crate) fn descriptions() -> Vec<Description> {
-    // By default, PostgreSQL accepts 100 connections and MySQL 151, which the application also needs.
-    let database =
+    // Parallelism is low because, by default, PostgreSQL accepts only 100 connections and MySQL only 151, and the
+    // application needs some of them too.
+    let sql_properties =
         SchemeProperties { is_sql: true, has_cheap_listing: true, parallelism: Some(2), ..Default::default() };
     vec![
         Description {
             name: "file",
             about: "a local directory, shared by the processes of one host",
-            // A user without a home has no default directory.
+            // The example names a directory, because a user without a home directory has no default lock directory.
             example: "file:/var/lib/lockctl",
             catalog: conditions(&[(Weakness::TokenReset, "a permanent directory on disk")]),
             is_local: true,
@@ -142,7 +144,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
             example: "zookeeper://one,two,three",
             catalog: conditions(&[(Weakness::SingleServer, "three or more servers")]),
             port: Some(2181),
-            // By default, a server accepts 60 connections from one address.
+            // Parallelism is limited because, by default, a server accepts only 60 connections from one address.
             properties: SchemeProperties { parallelism: Some(8), ..Default::default() },
             #[cfg(feature = "zookeeper-base")]
             build: Some(builder(lock_zookeeper::ZooKeeperConfig::from_url, lock_zookeeper::ZooKeeperBackend::new)),
@@ -162,7 +164,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
             properties: SchemeProperties {
                 #[cfg(feature = "postgres-base")]
                 schema_sql: Some(|url, role| Ok(lock_postgres::PostgresConfig::from_url(url)?.schema_sql(role))),
-                ..database
+                ..sql_properties
             },
             #[cfg(feature = "postgres-base")]
             build: Some(builder(lock_postgres::PostgresConfig::from_url, lock_postgres::PostgresBackend::new)),
@@ -183,7 +185,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
             properties: SchemeProperties {
                 #[cfg(feature = "mysql-base")]
                 schema_sql: Some(|url, role| Ok(lock_mysql::MySqlConfig::from_url(url)?.schema_sql(role))),
-                ..database
+                ..sql_properties
             },
             #[cfg(feature = "mysql-base")]
             build: Some(builder(lock_mysql::MySqlConfig::from_url, lock_mysql::MySqlBackend::new)),
@@ -193,7 +195,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
             name: "kubernetes",
             about: "the Leases of a Kubernetes namespace, shared by all its clients",
             example: "kubernetes://namespace",
-            // The API server also serves its cluster.
+            // Parallelism is limited because the API server also has to serve the rest of its cluster.
             properties: SchemeProperties { has_cheap_listing: true, parallelism: Some(8), ..Default::default() },
             #[cfg(feature = "kubernetes-base")]
             build: Some(builder(lock_kubernetes::KubernetesConfig::from_url, lock_kubernetes::KubernetesBackend::new)),
@@ -203,7 +205,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
             name: "s3",
             about: "the objects of an S3 bucket, shared by all its clients",
             example: "s3://bucket/prefix",
-            // S3 throttles bursts of requests.
+            // Parallelism is limited because S3 throttles bursts of requests.
             properties: SchemeProperties { has_cheap_listing: true, parallelism: Some(8), ..Default::default() },
             #[cfg(feature = "s3-base")]
             build: Some(builder(lock_s3::S3Config::from_url, lock_s3::S3Backend::new)),
@@ -232,7 +234,7 @@ impl Description {
         found.or_else(|| Self::for_driver(scheme))
     }
 
-    /// Finds the scheme that accepts the URLs of another driver.
+    /// Finds the built-in scheme that accepts `scheme`, a URL scheme of another driver, such as `mysql2`.
     pub(crate) fn for_driver(scheme: &str) -> Option<Self> {
         descriptions()
             .into_iter()
@@ -267,11 +269,14 @@ pub(crate) fn reason_for_absence(scheme: &str) -> Option<String> {
     Some(format!("enable the Cargo feature \"{}\"", description.name))
 }
 
-/// The names and aliases of the first release. Released programs were free to use any other for their own schemes.
+/// The built-in names and aliases of the first release. Programs that were written for that release could use any other
+/// name for their own schemes. So built-in names that were added later are weak: a program's own scheme takes
+/// precedence over them.
 const ORIGINAL_NAMES: [&str; 6] = ["file", "redis", "redlock", "etcd", "zookeeper", "memory"];
 const ORIGINAL_ALIASES: [&str; 5] = ["rediss", "redis+unix", "redlocks", "etcds", "zookeepers"];
 
-/// Returns whether a built-in name or alias yields to an alias of an added scheme.
+/// Returns whether `scheme` is a weak built-in name or alias. If a program adds a scheme with the same alias, the
+/// program's scheme takes precedence.
 pub(crate) fn is_weak_alias(scheme: &str) -> bool {
     !ORIGINAL_NAMES.contains(&scheme) && !ORIGINAL_ALIASES.contains(&scheme) && Description::find(scheme).is_some()
 }

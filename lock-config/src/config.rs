@@ -42,8 +42,8 @@ use crate::value::Value;
 /// [`connect`](Self::connect) also checks them against the server's settings. See `docs/configuration.md` for all
 /// fields, their defaults and the guarantees.
 ///
-/// Any self-describing serde format works, such as TOML, YAML or JSON. So do sources that have only strings, such as
-/// environment variables.
+/// Any self-describing serde format works, such as TOML, YAML or JSON. Sources that have only strings, such as
+/// environment variables, work too.
 ///
 /// # Validation
 ///
@@ -88,7 +88,7 @@ impl LockConfig {
         Self(self.0.map(|fields| fields.with_migration_credentials(provider)))
     }
 
-    /// Returns the fields, or the error of parsing them.
+    /// Returns the fields, or the error that occurred when they were parsed.
     pub(crate) fn fields(&self) -> Result<&Fields> {
         self.0.as_ref().map_err(Clone::clone)
     }
@@ -124,8 +124,9 @@ impl FromStr for LockConfig {
     }
 }
 
-/// Accepts the standard types that coerce to `&str`, since `impl Into<LockConfig>` applies no coercion. A blanket
-/// implementation could conflict with an application's own `From<&T>`.
+/// Implements `From` for the standard types that coerce to `&str`. Each type needs its own implementation, because an
+/// `impl Into<LockConfig>` parameter applies no coercion. A blanket implementation is not an option, because it could
+/// conflict with an application's own `From<&T>`.
 macro_rules! from_url {
     ($($text:ty),+) => {$(
         impl From<$text> for LockConfig {

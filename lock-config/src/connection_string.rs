@@ -12,7 +12,7 @@ const LIMIT: usize = 4096;
 const PASSWORD: &str = ":PASSWORD@";
 const USER_AND_PASSWORD: &str = "USER:PASSWORD@";
 
-/// The common options of StackExchange.Redis, by which its strings are recognized.
+/// The common options of StackExchange.Redis. A connection string with any of them is assumed to be for that library.
 const REDIS_OPTIONS: [&str; 8] = [
     "abortConnect",
     "allowAdmin",
@@ -24,9 +24,11 @@ const REDIS_OPTIONS: [&str; 8] = [
     "syncTimeout",
 ];
 
-/// Appends the equivalent of `text` to the error that refuses it, if `text` has a known form.
+/// If `text` is a recognized kind of connection string, appends the equivalent lock URL to `error`, the error that
+/// rejected `text`. Otherwise returns `error` unchanged.
 pub(crate) fn with_equivalent(error: Error, text: &str) -> Error {
-    // The forms of Lettuce and Celery do not parse, and the latter has no service name.
+    // The Sentinel URLs of Lettuce and Celery do not parse, and Celery's has no service name. So suggest a template
+    // rather than a translated URL.
     if ["redis-sentinel://", "rediss-sentinel://", "sentinel://"].iter().any(|form| text.trim().starts_with(form)) {
         let url = "redis+sentinel://[:PASSWORD@]HOST:PORT,HOST:PORT/SERVICE[/DATABASE]";
         return Error::new(error.kind(), format!("{error}; for Redis Sentinel, write {url}"));
@@ -57,7 +59,8 @@ fn is_postgres_variant(text: &str) -> bool {
         || text.split(' ').any(|word| word.starts_with("dbname="))
 }
 
-/// Recognizes the connection string of PDO, and the forms of JDBC, SQLAlchemy and Go that cannot be translated.
+/// Recognizes PDO connection strings, and those JDBC, SQLAlchemy and Go connection strings that the URL parser cannot
+/// translate.
 fn is_mysql_variant(text: &str) -> bool {
     let forms = ["jdbc:mysql:", "jdbc:mariadb:", "mysql+", "mariadb+", "mysql:host=", "mysql:db"];
     forms.iter().any(|form| text.starts_with(form)) || text.contains("@tcp(") || text.contains("@unix(")
@@ -67,6 +70,7 @@ fn is_mysql_variant(text: &str) -> bool {
 #[derive(Default)]
 struct ConnectionString {
     scheme: Option<String>,
+    /// The placeholder for the credentials: `PASSWORD`, `USER_AND_PASSWORD`, or empty if there are none.
     userinfo: &'static str,
     hosts: Vec<Host>,
     default_port: Option<u16>,
@@ -81,7 +85,8 @@ impl ConnectionString {
         let items: Vec<&str> = text.split([',', ';']).map(str::trim).filter(|item| !item.is_empty()).collect();
         let first_option = items.iter().position(|item| item.contains('=')).unwrap_or(items.len());
         let (endpoints, options) = items.split_at(first_option);
-        // A separator before an '@' may be inside a password, whose pieces must not be mistaken for hosts.
+        // A separator before an '@' might be inside a password, and the pieces of a password must not be shown as
+        // hosts. So if any endpoint has credentials, every endpoint must be a full URL with credentials.
         let has_userinfo = endpoints.iter().any(|endpoint| endpoint.contains('@'));
         if has_userinfo && !endpoints.iter().all(|endpoint| endpoint.contains('@') && endpoint.contains("://")) {
             return None;
@@ -93,17 +98,18 @@ impl ConnectionString {
         if !options.is_empty() {
             parsed.add_redis_options(options)?;
         }
-        // A single URL is already in the right form, and a word without a port or path could be a password.
-        let first = parsed.hosts.first()?;
-        let is_foreign = match parsed.scheme.as_deref() {
-            // An HTTP path such as `/v3` is not a namespace.
+        let first_host = parsed.hosts.first()?;
+        let can_suggest_url = match parsed.scheme.as_deref() {
+            // An HTTP path such as `/v3` is not a namespace, so it has no equivalent in a lock URL.
             Some("http" | "https") => parsed.path.is_empty(),
+            // A single URL is already in the right form, so only a list of items needs a suggestion.
             Some(scheme) => {
                 Description::find(scheme)?.port.is_some() && items.len() > 1 && text.parse::<LockUrl>().is_err()
             }
-            None => first.port().is_some() || (parsed.hosts.len() > 1 && !parsed.path.is_empty()),
+            // A word without a port or path could be a password, so it must not be shown as a host.
+            None => first_host.port().is_some() || (parsed.hosts.len() > 1 && !parsed.path.is_empty()),
         };
-        if is_foreign { Some(parsed) } else { None }
+        if can_suggest_url { Some(parsed) } else { None }
     }
 
     /// Adds `[scheme://]host[:port][/path]`. Returns `None` if its scheme or path contradicts an earlier one.
@@ -133,51 +139,53 @@ impl ConnectionString {
 
     /// Adds the options of StackExchange.Redis. Returns `None` if they are not recognized or cannot be translated.
     fn add_redis_options(&mut self, options: &[&str]) -> Option<()> {
-        let value = |wanted: &str| {
+        let value_of = |wanted: &str| {
             let mut pairs = options.iter().filter_map(|option| option.split_once('='));
             pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case(wanted)).map(|(_, value)| value.trim())
         };
         let is_recognized =
-            self.scheme.as_deref().is_none_or(is_redis) && REDIS_OPTIONS.iter().any(|name| value(name).is_some());
+            self.scheme.as_deref().is_none_or(is_redis) && REDIS_OPTIONS.iter().any(|name| value_of(name).is_some());
         if !is_recognized {
             return None;
         }
-        if value("ssl").is_some_and(|ssl| ssl.eq_ignore_ascii_case("true")) {
+        if value_of("ssl").is_some_and(|ssl| ssl.eq_ignore_ascii_case("true")) {
             self.scheme = Some("rediss".to_owned());
-            // The default of StackExchange.Redis with TLS.
+            // This is the default port of StackExchange.Redis when TLS is on.
             self.default_port = Some(6380);
         }
         self.scheme.get_or_insert_with(|| "redis".to_owned());
-        if value("password").is_some() {
-            self.userinfo = if value("user").is_some() { USER_AND_PASSWORD } else { PASSWORD };
+        if value_of("password").is_some() {
+            self.userinfo = if value_of("user").is_some() { USER_AND_PASSWORD } else { PASSWORD };
         }
-        if let Some(database) = value("defaultDatabase") {
+        if let Some(database) = value_of("defaultDatabase") {
             self.path = format!("/{}", database.parse::<u32>().ok()?);
         }
         // With a service name, the hosts are sentinels.
-        if let Some(service) = value("serviceName") {
+        if let Some(service) = value_of("serviceName") {
             if service.is_empty() || !service.chars().all(|c| c.is_alphanumeric() || "-._".contains(c)) {
                 return None;
             }
             self.scheme.as_mut()?.push_str("+sentinel");
             self.default_port = None;
             // By default, StackExchange.Redis sends the same credentials to the sentinels.
-            let options = match self.userinfo {
+            let sentinel_query = match self.userinfo {
                 PASSWORD => "?sentinel_password=PASSWORD",
                 USER_AND_PASSWORD => "?sentinel_username=USER&sentinel_password=PASSWORD",
                 _ => "",
             };
-            self.path = format!("/{service}{}{options}", self.path);
+            self.path = format!("/{service}{}{sentinel_query}", self.path);
         }
         Some(())
     }
 
-    /// Returns the equivalent URL, or the alternatives if the string does not identify its service.
+    /// Returns the equivalent URL. If the connection string does not identify the kind of service, returns one URL for
+    /// each candidate, joined by "or".
     fn urls(&self) -> Option<String> {
         let has_database = self.path.trim_start_matches('/').parse::<u32>().is_ok();
         let port = self.hosts.first()?.port();
         let by_port = descriptions().into_iter().find(|scheme| port.is_some() && scheme.port == port);
-        // The scheme decides, then a default port, and then the form of the path.
+        // Identify the service by the scheme if there is one, otherwise by a well-known port, and otherwise by the form
+        // of the path.
         let schemes: &[&str] = match (self.scheme.as_deref(), by_port) {
             (Some("http"), _) => &["etcd"],
             (Some("https"), _) => &["etcds"],
@@ -190,7 +198,8 @@ impl ConnectionString {
         Some(schemes.iter().map(|scheme| self.url(scheme)).collect::<Vec<_>>().join(" or "))
     }
 
-    /// Returns the URL with `scheme`. For a single Redis server it has only the first host, and a note explains that.
+    /// Returns the URL with `scheme`. A plain Redis scheme names one server, so that URL keeps only the first host, and
+    /// is followed by a note that explains why.
     fn url(&self, scheme: &str) -> String {
         let mut hosts = Vec::from_iter(self.hosts.iter().map(|host| self.address(host)));
         let mut note = "";

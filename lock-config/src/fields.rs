@@ -57,6 +57,7 @@ impl Fields {
                 return Err(invalid(format!("duplicate field \"{field}\"; remove one")));
             }
             match (field.as_str(), &value) {
+                // The URL was parsed above.
                 ("url", _) => {}
                 // A known field that is null keeps its default.
                 (_, Value::Null) if field_names().any(|known| known == field) => {}
@@ -163,7 +164,7 @@ fn migration_target(value: &Value) -> Result<LockUrl> {
 }
 
 fn token_offset(value: &Value) -> Result<u64> {
-    // Text is accepted, since an environment variable cannot be a number.
+    // A number in a string is accepted too, since environment variables are always strings.
     if let Value::Text(text) | Value::Bare(text) = value
         && let Ok(offset) = text.parse::<u64>()
         && offset <= FencingToken::MAX.as_u64()

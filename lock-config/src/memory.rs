@@ -6,7 +6,7 @@ use lock_core::internal::{PerProcess, lock};
 use lock_core::{LockUrl, MemoryBackend, Result};
 
 pub(crate) fn memory(url: &LockUrl) -> Result<MemoryBackend> {
-    /// The stores by their paths.
+    /// The shared stores, keyed by the path of their URL.
     ///
     /// A store outlives its clients, so that its tokens keep increasing and its records are kept.
     static STORES: PerProcess<Mutex<BTreeMap<String, MemoryBackend>>> = PerProcess::new(|_| Mutex::default());

@@ -10,8 +10,9 @@ use crate::LockConfig;
 /// Runs the checks of [`Schemes::connect`](crate::Schemes::connect) on a client that was built from `config`. Logs and
 /// returns the warnings.
 ///
-/// It retries a transient error within the client's timeouts, and any `Unavailable` for `wait`. `on_failure` receives
-/// the error and the duration of each failed attempt.
+/// A short-lived error is retried for a period that is derived from the client's timeouts. Any `Unavailable` error,
+/// short-lived or not, is retried until `wait` has elapsed. `on_failure` receives the error and the duration of each
+/// failed attempt.
 ///
 /// # Errors
 ///
@@ -49,7 +50,8 @@ pub fn check_requirements(config: &LockConfig, findings: &[Finding]) -> Vec<Find
 fn log_warning(url: &str, finding: &Finding) {
     tracing::event!(
         name: "lock.finding",
-        // Applications may filter by the released target, so it does not follow the module's name.
+        // Released versions log to this target, and applications may filter by it. So the target stays the same,
+        // although it differs from this module's name.
         target: "lock_config::schemes",
         tracing::Level::WARN,
         event = "lock.finding",

@@ -34,7 +34,8 @@ pub struct Schemes(Vec<Scheme>);
 pub(crate) struct MigrationServices {
     /// The builders for the old and the new service.
     pub(crate) builders: [LockClientBuilder; 2],
-    /// The names of their schemes, such as `redis-etcd`. It does not depend on aliases.
+    /// The scheme names of the old and the new service, joined by a hyphen, such as `redis-etcd`. These are the main
+    /// names, even if a URL uses an alias.
     pub(crate) kinds: String,
 }
 
@@ -49,9 +50,11 @@ impl Schemes {
         Self(builtin::descriptions().into_iter().filter_map(Description::into_scheme).collect())
     }
 
-    /// Adds a scheme that calls `build` to create a backend from a URL. If a scheme of that name exists, this replaces
-    /// its backend and keeps its aliases, description and example URL. The built-in `postgres`, `mysql`, `kubernetes`
-    /// and `s3` are replaced entirely.
+    /// Adds a scheme that calls `build` to create a backend from a URL.
+    ///
+    /// If a scheme of that name exists, only its backend is replaced: it keeps its aliases, description and example
+    /// URL. The exceptions are the built-in `postgres`, `mysql`, `kubernetes` and `s3` schemes, which are replaced
+    /// entirely.
     ///
     /// `build` must not open connections or files. It should read the URL through [`LockUrl::settings`], whose `finish`
     /// rejects any component or option that was not read.
@@ -102,8 +105,11 @@ impl Schemes {
         Ok(client)
     }
 
-    /// Returns the properties of the service in `config`, and then those of a migration's new service. Its URLs are
-    /// displayed accordingly from now on.
+    /// Returns the scheme properties of the service in `config`, followed by those of the new service if `config` is a
+    /// migration.
+    ///
+    /// It also updates each URL in `config`, so that the URL shows or masks its user as `SchemeProperties::is_sql`
+    /// specifies.
     pub(crate) fn describe(&self, config: &mut LockConfig) -> Vec<SchemeProperties> {
         let mut described = Vec::new();
         for url in config.urls_mut() {
@@ -114,7 +120,8 @@ impl Schemes {
         described
     }
 
-    /// Returns the properties that the URL's scheme declares, or else those of the built-in scheme of that name.
+    /// Returns the properties that the URL's scheme declares. If it declares none, returns the properties of the
+    /// built-in scheme with the same name.
     fn properties_of(&self, url: &LockUrl) -> SchemeProperties {
         if let Ok(scheme) = self.scheme_of(url)
             && let Some(declared) = scheme.properties
@@ -124,7 +131,7 @@ impl Schemes {
         Description::find(url.scheme()).unwrap_or_default().properties
     }
 
-    /// Returns `None` if the configuration has no `migrate_to`.
+    /// Returns the builders for both services of a migration, or `None` if the configuration has no `migrate_to`.
     pub(crate) fn migration_services(&self, fields: &Fields) -> Result<Option<MigrationServices>> {
         let Some(target) = &fields.migrate_to else { return Ok(None) };
         if *target == fields.url {
@@ -152,12 +159,13 @@ impl Schemes {
 
     /// Finds a scheme by its name, then by an alias, and then by the name that another driver uses for it.
     fn find(&self, name: &str) -> Option<&Scheme> {
-        // A scheme that a program has added takes precedence over an alias of another one.
+        // A scheme that a program has added takes precedence over another scheme's alias with the same name.
         if let Some(scheme) = self.iter().find(|scheme| scheme.name() == name && !scheme.is_weak) {
             return Some(scheme);
         }
         let mut candidates = self.iter().filter(|scheme| scheme.names().any(|alias| alias == name));
-        // The built-in schemes come first, so a weak alias selects the last candidate.
+        // For a weak alias, a scheme that the program has added takes precedence over the built-in scheme. Added
+        // schemes come after the built-in ones, so pick the last candidate.
         let by_alias = if builtin::is_weak_alias(name) { candidates.last() } else { candidates.next() };
         if by_alias.is_some() {
             return by_alias;
@@ -180,9 +188,10 @@ impl Schemes {
     /// Lists the simplest setup of each scheme that meets all `requirements`, separated by commas.
     fn alternatives(&self, requirements: &[Requirement]) -> String {
         let simplest = self.iter().filter_map(|scheme| setup::meeting(scheme, requirements).into_iter().next());
-        // Any backend has a setup with a takeover delay, which is only worth naming if none works without it.
-        let (delayed, plain): (Vec<_>, Vec<_>) = simplest.partition(|setup| setup.needs_takeover_delay);
-        let setups = if plain.is_empty() { delayed } else { plain };
+        // Any backend can be set up with a takeover delay. List those setups only if no setup meets the requirements
+        // without a delay.
+        let (with_delay, without_delay): (Vec<_>, Vec<_>) = simplest.partition(|setup| setup.needs_takeover_delay);
+        let setups = if without_delay.is_empty() { with_delay } else { without_delay };
         Vec::from_iter(setups.into_iter().map(|setup| setup.name)).join(", ")
     }
 
@@ -242,9 +251,11 @@ impl Schemes {
         settings: impl FnOnce(LockClientBuilder) -> LockClientBuilder,
     ) -> Result<LockClient> {
         let mut config = config.into();
+        // The properties are not needed here. The call sets how the URLs are displayed in errors and logs.
         self.describe(&mut config);
         let locks = settings(self.builder(&config)?).build();
-        preflight::check(&config, &locks, Duration::ZERO, |_, _| ()).await?;
+        let wait = Duration::ZERO;
+        preflight::check(&config, &locks, wait, |_error, _duration| ()).await?;
         Ok(locks)
     }
 }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use lock_core::internal::excerpt;
 use lock_core::{Capabilities, Error, ErrorKind, Fencing, Finding, Mode, Order, Restart, Scope, Weakness};
 
-/// The name of the findings about requirements.
+/// The value of `Finding::check` in findings about requirements.
 const CHECK: &str = "require";
 
 /// A guarantee that a program needs, such as `fencing:consensus`.
@@ -49,7 +49,8 @@ impl Exclusion {
             Self::Restart => backend.has_lock_delay || backend.restart >= Restart::TokensNoHolders,
             Self::Failover => backend.is_failover_safe,
             Self::ClockJump => backend.is_clock_jump_safe,
-            // A lock delay does not detect an eviction.
+            // A lock delay covers data loss, but an eviction does not trigger the delay, so eviction must be ruled out
+            // too.
             Self::DataLoss => backend.has_lock_delay && !backend.allows_eviction,
         }
     }
@@ -65,7 +66,7 @@ impl Requirement {
         scopes.chain(fencing).chain(orders).chain(modes).chain(exclusion)
     }
 
-    /// Returns whether a backend declares this guarantee, or one that includes it.
+    /// Returns whether a backend declares this guarantee, or a stronger guarantee that includes it.
     pub(crate) fn is_met_by(self, backend: &Capabilities) -> bool {
         match self {
             Self::Scope(needed) => backend.scope >= needed,
@@ -119,7 +120,8 @@ impl Requirement {
         }
     }
 
-    /// Returns a refusal if `finding` shows that the server lacks the guarantee, and a warning if it may.
+    /// Returns a refusal if `finding` shows that the server lacks the guarantee, and a warning if the server might lack
+    /// it. Otherwise returns `None`.
     pub(crate) fn check(self, finding: &Finding) -> Option<Finding> {
         let is_defeated = |weaknesses: &[Weakness]| weaknesses.iter().any(|weakness| self.is_defeated_by(*weakness));
         let remedy = match finding.remedy.as_str() {
@@ -138,16 +140,19 @@ impl Requirement {
     }
 }
 
-/// Returns whether the `declared` guarantee includes a different one that is `needed`.
+/// Returns whether the `declared` guarantee implies the `needed` one. The caller handles the case in which the two are
+/// equal.
 fn includes(declared: Fencing, needed: Fencing) -> bool {
     match needed {
         Fencing::BestEffort => true,
         Fencing::Process => declared != Fencing::BestEffort,
-        // A replicated log is on disk before it responds, and survives the loss of a minority.
+        // `Consensus` implies both `Durable` and `Quorum`: the service writes its replicated log to disk before it
+        // responds, and the log survives the loss of a minority of the servers.
         Fencing::Durable => matches!(declared, Fencing::Consensus | Fencing::DurableClockAssisted),
         Fencing::Quorum => declared == Fencing::Consensus,
+        // Only the clock-assisted guarantees cover the loss of all of the service's data.
         Fencing::ClockAssisted => declared == Fencing::DurableClockAssisted,
-        // No other guarantee covers lost data.
+        // No other guarantee implies `Consensus` or `DurableClockAssisted`.
         _ => false,
     }
 }

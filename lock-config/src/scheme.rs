@@ -20,7 +20,8 @@ pub struct Scheme {
     has_timeout_options: bool,
     pub(crate) properties: Option<SchemeProperties>,
     pub(crate) catalog: Catalog,
-    /// Whether it yields to any added scheme with that name or alias, since released programs were free to use it.
+    /// Whether this is a built-in scheme that was added after the first release. Programs might already use its name
+    /// for their own schemes, so a program's scheme with that name or alias takes precedence.
     pub(crate) is_weak: bool,
 }
 
@@ -58,7 +59,8 @@ impl Scheme {
         Self { has_timeout_options: true, ..self }
     }
 
-    /// Sets the properties. Without this call, a scheme that replaces a built-in one keeps that one's properties.
+    /// Sets the properties. Without this call, a scheme that replaces a built-in scheme inherits the built-in scheme's
+    /// properties.
     #[must_use]
     pub fn with_properties(self, properties: SchemeProperties) -> Self {
         Self { properties: Some(properties), ..self }
@@ -144,7 +146,8 @@ impl Scheme {
 fn timeout_option(url: &LockUrl, name: &'static str, is_sql: bool) -> Result<Option<Duration>> {
     let mut settings = url.settings();
     match settings.duration(name)? {
-        // In SQL drivers it disables the timeout, so applications' URLs have it. The default applies instead.
+        // In SQL drivers, `connect_timeout=0` disables the timeout, so applications' existing URLs often contain it.
+        // Accept it, and use the default timeout.
         Some(Duration::ZERO) if name == "connect_timeout" && is_sql => Ok(None),
         Some(Duration::ZERO) => Err(settings.invalid(format!("invalid {name} 0: expected a positive duration"))),
         timeout => Ok(timeout),

@@ -1,4 +1,4 @@
-//! The ways to deploy a backend that differ in their guarantees.
+//! Setups: the different ways to deploy a backend, each of which has its own guarantees.
 use std::time::Duration;
 
 use lock_core::{LockClientBuilder, Weakness};
@@ -6,19 +6,20 @@ use lock_core::{LockClientBuilder, Weakness};
 use crate::Scheme;
 use crate::requirement::Requirement;
 
-/// Which requirements a takeover delay meets does not depend on its length.
+/// An arbitrary takeover delay. Its length has no effect on which requirements a setup meets.
 const ANY_DELAY: Duration = Duration::from_secs(30);
 
 /// The setups of one scheme.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Catalog {
-    /// The name and URL of each setup besides the scheme's example, the simplest first.
+    /// The name and URL of each setup, ordered from simplest to most complex. The scheme's example URL is also a setup,
+    /// but is not listed here.
     pub(crate) variants: &'static [(&'static str, &'static str)],
-    /// What the servers need in order not to have each weakness.
+    /// Pairs of a weakness and the condition that the servers must meet to avoid it.
     pub(crate) conditions: &'static [(Weakness, &'static str)],
 }
 
-/// A setup that meets some requirements.
+/// A setup that meets a given list of requirements.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Setup {
@@ -28,7 +29,7 @@ pub struct Setup {
     pub name: String,
     /// A URL to start from.
     pub url: String,
-    /// What the servers need for those requirements.
+    /// The conditions that the servers must meet for the requirements to hold.
     pub conditions: Vec<&'static str>,
     /// Whether the configuration also needs the field `takeover_delay`.
     pub needs_takeover_delay: bool,

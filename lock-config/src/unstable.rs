@@ -40,8 +40,11 @@ pub fn has_requirements(config: &LockConfig) -> bool {
     config.fields().is_ok_and(|fields| !fields.require.is_empty())
 }
 
-/// Returns the properties of the service in `config`, and then those of a migration's new service. From now on, the
-/// URLs in `config` show a user as [`SchemeProperties::is_sql`] specifies.
+/// Returns the scheme properties of the service in `config`, followed by those of the new service if `config` is a
+/// migration.
+///
+/// It also updates each URL in `config`, so that the URL shows or masks its user as [`SchemeProperties::is_sql`]
+/// specifies.
 pub fn describe(schemes: &Schemes, config: &mut LockConfig) -> Vec<SchemeProperties> {
     schemes.describe(config)
 }
@@ -59,7 +62,7 @@ pub fn setups(schemes: &Schemes, requirements: &[&str]) -> Result<Vec<Setup>> {
     Ok(setups)
 }
 
-/// Returns the requirements about faults that a backend meets, such as `exclusion:restart`.
+/// Returns the `exclusion:` requirement for each fault that the backend survives, such as `exclusion:restart`.
 pub fn faults_survived_by(backend: &Capabilities) -> Vec<String> {
     let faults = Exclusion::FAULTS.into_iter().map(Requirement::Exclusion);
     faults.filter(|fault| fault.is_met_by(backend)).map(|fault| fault.to_string()).collect()
@@ -76,7 +79,8 @@ pub fn open_migration(schemes: &Schemes, config: &LockConfig) -> Result<Option<M
     Migration::new(builders, &kinds, fields.token_offset).map(Some)
 }
 
-/// Compares a `config` without `migrate_to` with the records of migrations on its service.
+/// Checks `config` against the migration records that are stored on its service. It is meant for a configuration
+/// without `migrate_to`.
 ///
 /// # Errors
 ///
@@ -87,11 +91,12 @@ pub async fn check_history(schemes: &Schemes, config: &LockConfig, locks: &LockC
     Ok(migration::check_history(locks, scheme.name(), fields.token_offset).await)
 }
 
-/// Deletes the record of a migration from the service of a `config` without `migrate_to`. Returns whether it existed.
+/// Deletes a migration record from the service of `config`, and returns whether the record existed. It is meant for a
+/// configuration without `migrate_to`.
 ///
 /// # Errors
 ///
-/// Fails if `config` could not be parsed, the record may not be discarded, or a request fails.
+/// Fails if `config` could not be parsed, discarding the record is not allowed, or a request fails.
 pub async fn discard_migration(config: &LockConfig, locks: LockClient, record: &LockName) -> Result<bool> {
     migration::discard(&[locks], config.fields()?.token_offset, record).await
 }

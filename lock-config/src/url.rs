@@ -8,9 +8,12 @@ use crate::connection_string::with_equivalent;
 pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
     let mut url = match text.parse::<LockUrl>() {
         Ok(url) => url,
-        Err(error) => match text.trim_end().parse::<LockUrl>() {
+        Err(parse_error) => match text.trim_end().parse::<LockUrl>() {
             Ok(trimmed) if ignores_trailing_space(&trimmed) => trimmed,
-            _ => return Err(with_equivalent(invalid_database(text).unwrap_or(error), text)),
+            _ => {
+                let error = invalid_database(text).unwrap_or(parse_error);
+                return Err(with_equivalent(error, text));
+            }
         },
     };
     let is_sql = Description::find(url.scheme()).is_some_and(|scheme| scheme.properties.is_sql);
@@ -18,8 +21,8 @@ pub(crate) fn parse_url(text: &str) -> Result<LockUrl> {
     Ok(url)
 }
 
-/// Returns whether the URL ends in a part such as a database number, where no release reads a trailing space as a part
-/// of the namespace.
+/// Returns whether a space after this URL can safely be trimmed. It can if the URL ends in a part such as a database
+/// number. It cannot if the URL ends in a namespace, because released versions read the space as part of the namespace.
 fn ignores_trailing_space(url: &LockUrl) -> bool {
     let Some(scheme) = Description::find(url.scheme()) else { return false };
     match url.options().last() {
@@ -28,19 +31,23 @@ fn ignores_trailing_space(url: &LockUrl) -> bool {
     }
 }
 
-/// Returns the error for a Redis URL whose path is not a number. Percent-encoding it would not help.
+/// Returns a specific error if `text` is a Redis URL whose path is not a database number. It replaces the parser's
+/// error, which might advise percent-encoding, although that would not make the path valid.
 fn invalid_database(text: &str) -> Option<Error> {
     // The path starts at the first slash after `scheme://`.
     let (slash, _) = text.match_indices('/').nth(2)?;
     let server: LockUrl = text[..slash].parse().ok()?;
     let rest = &text[slash + 1..];
     let is_number = rest.split('?').next()?.chars().all(|c| c.is_ascii_digit());
-    let is_database = Description::find(server.scheme())?.path == PathKind::DatabaseNumber
-        && !matches!(server.scheme().split_once('+'), Some((_, "unix" | "sentinel")))
-        && server.options().next().is_none();
-    // Before an '@', the slash is a part of a password.
+    // With `+unix` or `+sentinel`, the path names a socket or a service instead of a database.
+    let is_unix_or_sentinel = matches!(server.scheme().split_once('+'), Some((_, "unix" | "sentinel")));
+    let is_slash_in_option = server.options().next().is_some();
+    let expects_number = Description::find(server.scheme())?.path == PathKind::DatabaseNumber
+        && !is_unix_or_sentinel
+        && !is_slash_in_option;
+    // If an '@' follows, the slash might be part of a password rather than the start of the path.
     let may_be_password = rest.contains('@');
-    if !is_database || is_number || may_be_password {
+    if !expects_number || is_number || may_be_password {
         return None;
     }
     Some(server.settings().invalid("invalid path: expected a database number, then ?name=value&name=value"))

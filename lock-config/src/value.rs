@@ -4,11 +4,12 @@ use std::fmt;
 use lock_core::internal::excerpt;
 use serde_core::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-/// The unvalidated value of a lock configuration or of one of its fields. Errors are reported later.
+/// The unvalidated value of a lock configuration or of one of its fields. An invalid value is reported later, when a
+/// client is built.
 #[derive(Clone)]
 pub(crate) enum Value {
     Text(String),
-    /// A number, true or false: a value without quotes.
+    /// A value that is written without quotes: a number, `true` or `false`.
     Bare(String),
     List(Vec<Value>),
     Table(Vec<(String, Value)>),
