@@ -39,12 +39,12 @@ pub(crate) struct Lockctl {
     #[command(subcommand)]
     pub(crate) task: Task,
 
-    // Not clap's own, which prints as much as the manual: more than fits on a screen.
+    // Replaces clap's own help flag, whose output is as long as the manual and does not fit on a screen.
     /// Print help
     #[arg(short, long, global = true, action = ArgAction::HelpShort, hide_short_help = true)]
     help: Option<bool>,
 
-    // Not in the summary, which has to fit on one screen.
+    // Hidden from the short help, which has to fit on one screen.
     /// Print version
     #[arg(short = 'V', long, action = ArgAction::Version, hide_short_help = true)]
     version: Option<bool>,
@@ -59,8 +59,8 @@ impl Lockctl {
     /// Parses the command line.
     pub(crate) fn parse_task() -> Result<Task, clap::Error> {
         if Self::is_run() {
-            // Building the definitions of all subcommands takes as long as the rest of a short run. Only errors and
-            // help need them.
+            // Try the definition of `run` alone first. Building the definitions of all subcommands takes as long as the
+            // rest of a short run, and they are needed only to print an error or the help.
             let run = RunArgs::augment_args(Command::new("run").disable_help_flag(true));
             if let Ok(matches) = run.try_get_matches_from(env::args_os().skip(1))
                 && let Ok(run) = RunArgs::from_arg_matches(&matches)
@@ -95,12 +95,13 @@ pub(crate) enum Task {
     Schema(SchemaArgs),
     Completions(CompletionsArgs),
     Man(ManArgs),
-    // Hidden so that the summary fits on one screen.
+    // Hidden so that the short help fits on one screen.
     #[command(hide = true)]
     Help(HelpArgs),
 }
 
-// These three subcommands print `Lockctl`, so commands/manual.rs imports this file and cannot define their options.
+// The options of `completions`, `man` and `help` are defined here rather than in commands/manual.rs. That file imports
+// `Lockctl` in order to print it, so importing the options from there would create a cycle.
 /// Print a shell completion script
 ///
 /// For bash, add this line to ~/.bashrc: source <(lockctl completions bash)
@@ -124,7 +125,7 @@ pub(crate) struct ManArgs {
 }
 
 /// Print help for lockctl or a subcommand
-// Replaces clap's subcommand, which prints the whole manual page where --help prints a summary.
+// Replaces clap's own `help` subcommand, which prints the whole manual page. This one prints the same text as --help.
 #[derive(Args, Debug)]
 pub(crate) struct HelpArgs {
     /// Subcommand, such as run

@@ -1,4 +1,4 @@
-//! Parses the text of a configuration. Errors name the format and the position, and quote nothing.
+//! Parses the text of a configuration. An error names the format and the position, but does not quote the text.
 use std::collections::HashSet;
 use std::fmt;
 
@@ -10,7 +10,8 @@ use toml::de::{DeTable, DeValue};
 
 use crate::config_hints::{SECTION, misplaced_fields};
 
-/// The TOML parser limits dotted keys and inline tables separately. Combined, they would overflow the stack.
+/// The maximum nesting depth of a TOML document. The parser limits the depth of dotted keys and of inline tables
+/// separately, so a document that combines both could still overflow the stack.
 const TOML_DEPTH: usize = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +45,8 @@ pub(crate) fn parse_file(name: &str, text: &str) -> Result<ConfigFile, String> {
 }
 
 impl Format {
-    /// Returns the format in which released versions read a file, even if its extension names another one.
+    /// Returns the format in which released versions of lockctl read this file. It can differ from the format that the
+    /// file's extension names.
     fn legacy(name: &str, text: &str) -> Self {
         if text.trim_start().starts_with('{') {
             Self::Json
@@ -55,7 +57,7 @@ impl Format {
         }
     }
 
-    /// Decides by the extension, or else by the first line that is not a comment.
+    /// Detects the format from the file's extension, or else from the first line that is not a comment.
     fn detect(name: &str, text: &str) -> Self {
         let extension = name.rsplit_once('.').map(|(_, extension)| extension.to_ascii_lowercase());
         let is_json = text.trim_start().strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with('"'));
@@ -95,14 +97,14 @@ impl fmt::Display for Format {
     }
 }
 
-/// Replaces the parser's message, which can quote keys, tags and values.
+/// Describes a YAML error without using the parser's own message, which can quote keys, tags and values.
 fn describe_yaml_error(error: &serde_saphyr::Error) -> String {
     let cause = match error {
         serde_saphyr::Error::DuplicateMappingKey { .. } => "duplicate key",
         serde_saphyr::Error::MultipleDocuments { .. } => "more than one document",
         serde_saphyr::Error::NonFiniteFloat { .. } => "non-finite number",
         _ if error.budget_breach().is_some() => "too many nodes, aliases or levels",
-        // A message of the scanner has at most one character of the input.
+        // The scanner's messages are safe to show, since they quote at most one character of the input.
         serde_saphyr::Error::ExternalMessage { msg, .. } => msg,
         serde_saphyr::Error::UnknownAnchor { .. } => "unknown alias; quote a value that starts with '*'",
         _ => "syntax error",
@@ -126,6 +128,7 @@ fn parse_toml(text: &str) -> Result<Value, String> {
     Value::deserialize(toml::Deserializer::from(document)).map_err(describe)
 }
 
+/// Returns whether `value` is nested at most `levels` deep.
 fn is_shallow(value: &DeValue<'_>, levels: usize) -> bool {
     if levels == 0 {
         return false;
@@ -143,12 +146,14 @@ fn parse_json(text: &str) -> serde_json::Result<Value> {
     Ok(document)
 }
 
-/// Refuses duplicate keys in the lock configuration of a valid JSON text. The rest of an application's settings may
-/// repeat keys, as the comment convention `"//"` does.
+/// Returns an error if the lock configuration in `json` has a duplicate key. `json` must be valid JSON.
+///
+/// The application's other settings may repeat keys. For example, the key `"//"` is a convention for comments.
 fn check_duplicates(json: &str) -> serde_json::Result<()> {
     let Ok(mut entries) = serde_json::Deserializer::from_str(json).deserialize_map(Entries) else { return Ok(()) };
     if let Some((_, section)) = entries.iter().find(|(key, _)| key == SECTION) {
         check_duplicates(section.get())?;
+        // The other top-level keys belong to the application, so only the section's own key has to be unique.
         entries.retain(|(key, _)| key == SECTION);
     }
     let mut seen = HashSet::new();

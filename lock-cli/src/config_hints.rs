@@ -1,12 +1,13 @@
-//! Finds lock settings that a configuration has in the wrong place or under a wrong name, where they have no effect.
+//! Finds lock settings that have no effect, because they are in the wrong place or have the wrong name.
 //!
-//! The rest of the file belongs to an application, which may have a `url` or a `ttl` of its own. So a field is reported
-//! only if the lock configuration does not set it, or if its value can only be meant for locks.
+//! Outside the `locks` section, the file belongs to an application, which may have its own `url` or `ttl`. A field
+//! found there is therefore reported only if the lock configuration does not set it, or if its value can only be meant
+//! for locks.
 use lock_config::unstable::field_names;
 use lock_core::internal::{URL_LIMIT, excerpt, truncate};
 use serde_json::{Map, Value};
 
-/// The key under which an application's own settings have the lock configuration.
+/// The key of the section that contains the lock configuration, in an application's own settings file.
 pub(crate) const SECTION: &str = "locks";
 
 const MAX_WARNINGS: usize = 10;
@@ -42,7 +43,8 @@ fn misspelled_sections(top: &Map<String, Value>) -> Vec<String> {
     warnings
 }
 
-/// Returns whether a value beside the section is probably meant for `field`, which the lock configuration then lacks.
+/// Returns whether the top-level entry `key` was probably meant to set `field` in the lock configuration `section`, and
+/// `section` lacks that setting.
 fn is_misplaced(key: &str, field: &str, value: &Value, section: &Value) -> bool {
     let configured = if field == "url" && section.is_string() { section } else { &section[field] };
     if is_for_locks(field, value) {
@@ -52,17 +54,19 @@ fn is_misplaced(key: &str, field: &str, value: &Value, section: &Value) -> bool 
         return false;
     }
     match field {
-        // A `requires` may list an application's dependencies.
+        // Report only the exact name, since a similar key such as `requires` may list an application's dependencies.
         "require" => key == field,
-        // Many applications have a `namespace`, and one that followed the advice would select other locks.
+        // Many applications have their own `namespace`. If a user moved it into the section, as the warning advises,
+        // the application would use different locks.
         "namespace" => false,
         _ => !value.is_array(),
     }
 }
 
-/// Returns whether a value cannot be the application's own.
+/// Returns whether `value` can only be meant for the lock configuration's `field`, and not for the application.
 fn is_for_locks(field: &str, value: &Value) -> bool {
-    // Many applications have a `require` or `required`. Our values look like `scope:network`.
+    // Many applications have their own `require` or `required`. A lock requirement is recognized by its colon, as in
+    // `scope:network`.
     let is_requirement = |value: &Value| value.as_str().is_some_and(|text| text.contains(':'));
     match field {
         "require" => is_requirement(value) || value.as_array().is_some_and(|list| list.iter().any(is_requirement)),
@@ -70,8 +74,10 @@ fn is_for_locks(field: &str, value: &Value) -> bool {
     }
 }
 
-/// Searches the application's other tables. In TOML, a line at the end of the file belongs to the last one. A table may
-/// also be a second lock configuration, so a field that the section sets is not reported.
+/// Searches the application's other tables recursively for lock fields. Such a mistake is easy in TOML, where a line
+/// appended to the file belongs to the last table.
+///
+/// A field that `section` already sets is not reported, because the other table may be a second lock configuration.
 fn search(path: &str, value: &Value, section: &Value, warnings: &mut Vec<String>) {
     for item in value.as_array().into_iter().flatten() {
         search(path, item, section, warnings);
@@ -95,7 +101,8 @@ fn misplaced(path: &str, key: &str, field: &str) -> String {
     format!("\"{path}\" is outside \"{SECTION}\" and is ignored; to apply it to locks, move it there{rename}")
 }
 
-/// Returns a warning for each misspelled field that applies to an overriding URL. Nothing else reads these keys.
+/// Returns a warning for each misspelling of `namespace` or `require` in a configuration that a URL overrides. These
+/// fields still apply to the URL, and no other code checks the keys of an overridden configuration.
 pub(crate) fn misspelled_fields(config: &Value) -> Vec<String> {
     let Some(table) = config.as_object() else { return Vec::new() };
     let mut warnings = Vec::new();
@@ -110,14 +117,15 @@ pub(crate) fn misspelled_fields(config: &Value) -> Vec<String> {
     warnings
 }
 
-/// Returns the field whose name `key` is, in any case and with any separators, or with one typo.
+/// Returns the configuration field that `key` resembles. The comparison ignores case and separators, and allows one
+/// typo.
 fn resembled_field(key: &str) -> Option<&'static str> {
     let mut key = normalize(key);
     if key == "requirement" || key == "requirements" {
         key = "require".to_owned();
     }
     field_names().find(|field| {
-        // One more letter makes another word of a short name, such as `labels`.
+        // For a short name, the lengths must match: one more letter often makes a different word, as in `labels`.
         let max_extra = if field.len() > 5 { 1 } else { 0 };
         let field = normalize(field);
         key.len().abs_diff(field.len()) <= max_extra && strsim::osa_distance(&key, &field) <= 1

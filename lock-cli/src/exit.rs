@@ -23,7 +23,8 @@ The exit status of the command, or one of the following:
   127  the command was not found
 128+n  signal n terminated the command, or lockctl while it was waiting";
 
-/// An exit status of lockctl itself. The status of a command is passed on. The numbers are those of `sysexits.h`.
+/// The status with which lockctl exits: either the command's status, or one of the constants below. The constants for
+/// errors follow `sysexits.h`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Status(u8);
 
@@ -52,8 +53,8 @@ impl Status {
     /// There is no such command. Shells use the same status.
     const NOT_FOUND: Self = Self(127);
 
-    /// Returns a status that the user or the command has chosen.
-    pub(crate) fn wanted(status: u8) -> Self {
+    /// Returns the status with this exit code, which comes from the command or from the option `-E`.
+    pub(crate) fn from_code(status: u8) -> Self {
         Self(status)
     }
 
@@ -121,7 +122,7 @@ static IS_QUIET: AtomicBool = AtomicBool::new(false);
 static IS_VERBOSE: AtomicBool = AtomicBool::new(false);
 
 /// Turns off all messages on standard error.
-pub(crate) fn be_quiet() {
+pub(crate) fn set_quiet() {
     IS_QUIET.store(true, Ordering::Relaxed);
 }
 
@@ -131,7 +132,7 @@ pub(crate) fn is_quiet() -> bool {
 }
 
 /// Turns on the messages of [`log_step`].
-pub(crate) fn be_verbose() {
+pub(crate) fn set_verbose() {
     IS_VERBOSE.store(true, Ordering::Relaxed);
 }
 
@@ -142,20 +143,20 @@ pub(crate) fn is_verbose() -> bool {
 /// Reports a step of `lockctl run -v`.
 pub(crate) fn log_step(message: impl FnOnce() -> String) {
     if is_verbose() {
-        say(message());
+        log_message(message());
     }
 }
 
-/// Prints a message on standard error, which may be closed.
-pub(crate) fn say(message: impl fmt::Display) {
+/// Prints a message on standard error, unless messages are turned off. Ignores errors, since the stream may be closed.
+pub(crate) fn log_message(message: impl fmt::Display) {
     if !is_quiet() {
-        // In one write, since other processes share the stream.
+        // Use a single write, so that the line is not interleaved with the output of other processes on this stream.
         let _ = io::stderr().write_all(format!("lockctl: {message}\n").as_bytes());
     }
 }
 
 pub(crate) fn warn(message: &str) {
-    say(format_args!("warning: {message}"));
+    log_message(format_args!("warning: {message}"));
 }
 
 #[cfg(test)]

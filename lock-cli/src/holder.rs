@@ -12,7 +12,8 @@ pub(crate) fn to_json(holder: &Holder) -> Value {
     json!(holder)
 }
 
-/// Returns a lock as JSON: the fields of its first holder and all of them as `holders`, or null if it has none.
+/// Returns a lock as JSON, or null if it has no holder. The object has the fields of the first holder, and an array of
+/// all holders under the key `holders`.
 pub(crate) fn lock_to_json(holders: &[Holder]) -> Value {
     let Some(first) = holders.first() else { return Value::Null };
     let mut lock = to_json(first);
@@ -73,7 +74,8 @@ pub(crate) fn describe_lock(holder: &Holder) -> String {
     text
 }
 
-/// Returns the time since the grant. It compares two hosts' clocks, of which one may be ahead.
+/// Returns the time since the grant. This compares the clocks of two hosts, so it returns zero if the other clock is so
+/// far ahead that the grant seems to be in the future.
 pub(crate) fn age(holder: &Holder) -> Option<Duration> {
     holder.since.map(|since| Clock::wall().duration_since(since).unwrap_or_default())
 }
@@ -84,12 +86,13 @@ pub(crate) fn in_short(time: Duration) -> String {
     seconds.split(' ').take(2).collect()
 }
 
-/// Returns `since` as it is in JSON.
+/// Returns the time of the grant, formatted as in the JSON output.
 pub(crate) fn since(holder: &Holder) -> Option<String> {
     to_json(holder)["since"].as_str().map(str::to_owned)
 }
 
-/// Formats stored text for a terminal. Only another program can have stored more than a label's 256 bytes.
+/// Formats stored text for a terminal, and truncates it to 256 bytes. That is the limit for a label, so longer text can
+/// only have been stored by another program.
 pub(crate) fn field(text: &str) -> String {
     printable(&truncate(text, 256))
 }

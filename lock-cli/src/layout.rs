@@ -25,11 +25,12 @@ pub(crate) fn table(rows: &[Vec<String>]) -> String {
     rows.iter().map(|row| line(row, &widths)).collect()
 }
 
-/// Returns `text` after `prefix`. If there is a `width`, it wraps into lines that are indented as far as the prefix.
+/// Returns `prefix` followed by `text`. If `width` is set, the text is wrapped, and each continuation line is indented
+/// by the width of the prefix.
 pub(crate) fn wrap(prefix: &str, text: &str, width: Option<usize>) -> String {
     let Some(width) = width else { return format!("{prefix}{text}\n") };
     let indent = " ".repeat(prefix.width());
-    // A host name or a capability's value stays in one piece.
+    // Do not break at hyphens, so that a host name or a capability's value stays on one line.
     let options = Options::new(width).word_splitter(WordSplitter::NoHyphenation);
     textwrap::fill(text, options.initial_indent(prefix).subsequent_indent(&indent)) + "\n"
 }

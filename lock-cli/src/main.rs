@@ -10,7 +10,9 @@ fn main() -> ExitCode {
     lock_cli::main_with(Schemes::builtin().with("file", file))
 }
 
-/// Makes file system calls on the runtime's thread. lockctl has only one lock, and if a disk hangs, its watchdog still
+/// Creates a file backend that makes its file system calls directly on the runtime's thread.
+///
+/// Blocking that thread is acceptable here: lockctl has only one lock, and if a disk hangs, the watchdog process still
 /// supervises the command.
 fn file(url: &LockUrl) -> Result<FileBackend> {
     Ok(FileBackend::new(FileConfig::from_url(url)?.with_calls_in_place(true)))

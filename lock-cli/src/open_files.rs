@@ -1,4 +1,5 @@
-//! The limit on open files. lockctl raises a low one for itself, and its command gets the one that lockctl inherited.
+//! The limit on open files. If the limit is low, lockctl raises it for itself. The command still gets the limit that
+//! lockctl inherited.
 use std::io;
 use std::os::fd::AsFd;
 use std::sync::LazyLock;
@@ -10,10 +11,12 @@ use crate::exit::{Failure, Status};
 /// The usual soft limit, which is enough for every backend.
 const WANTED: u64 = 1024;
 
-/// How many descriptors the async runtime opens. It panics if it cannot open some of them.
+/// How many descriptors the async runtime opens. They are checked in advance, since the runtime panics on some failures
+/// to open one.
 pub(crate) const FOR_RUNTIME: usize = 6;
 
-/// How many descriptors a `run` with file locks opens. With fewer, it would retry its acquisition forever.
+/// How many descriptors `lockctl run` opens with file locks. If fewer were available, it would retry the acquisition
+/// forever.
 pub(crate) const FOR_RUN: usize = 19;
 
 static INHERITED: LazyLock<u64> = LazyLock::new(soft_limit);
@@ -56,6 +59,6 @@ fn soft_limit() -> u64 {
 fn set_soft_limit(limit: u64) {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let current = Some(limit.min(maximum.unwrap_or(u64::MAX)));
-    // If a sandbox refuses this, the inherited limit stays in force throughout.
+    // Ignore an error. If a sandbox refuses this call, both lockctl and its command keep the inherited limit.
     let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
 }

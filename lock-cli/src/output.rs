@@ -18,7 +18,7 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
     print_while_read(text).map(drop)
 }
 
-/// Like [`print()`], and returns `false` if the reader has closed the output.
+/// Like [`print()`], but also returns whether the output still has a reader.
 pub(crate) fn print_while_read(text: &str) -> Result<bool, Failure> {
     match io::stdout().write_all(text.as_bytes()).and_then(|()| io::stdout().flush()) {
         Ok(()) => Ok(true),
@@ -30,7 +30,7 @@ pub(crate) fn print_while_read(text: &str) -> Result<bool, Failure> {
 /// Resolves when standard output is a pipe that no process reads any more.
 pub(crate) async fn reader_has_gone() {
     let (sender, has_gone) = oneshot::channel();
-    // Without requested events, poll returns only for an error or a hangup. On macOS it never returns.
+    // No events are requested, so `poll` returns only on an error or a hangup. On macOS it never returns.
     let _ = thread::Builder::new().spawn(move || {
         let polled = retry_on_intr(|| poll(&mut [PollFd::new(&io::stdout(), PollFlags::empty())], None));
         if polled.is_ok() {
@@ -47,8 +47,10 @@ pub(crate) fn print_json(value: &Value) -> Result<(), Failure> {
     print(&escape_json(&format!("{value:#}\n")))
 }
 
-/// serde_json escapes only C0 controls, but terminals also act on C1 and bidirectional ones. They occur only within
-/// strings, where an escape has the same value.
+/// Escapes the invisible characters in a JSON text, so that it is safe to print on a terminal.
+///
+/// serde_json escapes only C0 control characters, but terminals also act on C1 and bidirectional controls. These can
+/// occur only within JSON strings, so escaping them does not change the value.
 pub(crate) fn escape_json(json: &str) -> String {
     let mut text = String::new();
     for c in json.chars() {

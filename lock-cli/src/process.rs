@@ -3,10 +3,11 @@ use std::fmt;
 
 use rustix::process::Signal;
 
-/// A snapshot of a process. An ID is 0 if it is outside of this PID namespace.
+/// A snapshot of a process. The ID of its parent, group or session is 0 if that is outside of this PID namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Process {
-    /// Negative for a whole group whose members are unknown, as in kill(2).
+    /// The process ID. As in kill(2), a negative ID stands for a whole process group. It is used if the group's members
+    /// are unknown.
     pub(crate) id: i32,
     /// The first letters of its program's name.
     pub(crate) program: String,
@@ -16,11 +17,11 @@ pub(crate) struct Process {
     pub(crate) session: i32,
     /// Its start time, in clock ticks since the boot, or 0 if it is unknown.
     pub(crate) started: u64,
-    /// The signals that it ignores, or all if that is unknown.
+    /// The signals that the process ignores. If they are unknown, the mask contains all signals.
     pub(crate) ignored: SignalMask,
 }
 
-/// For messages. It is one line, whatever the program's name contains.
+/// Formats the process for a message. The result is one line, even if the program's name contains a line break.
 impl fmt::Display for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.id {
@@ -30,7 +31,7 @@ impl fmt::Display for Process {
     }
 }
 
-/// A set of signals. The default contains all.
+/// A set of signals. The default set contains all signals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SignalMask(pub(crate) u64);
 

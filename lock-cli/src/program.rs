@@ -18,7 +18,7 @@ use crate::commands::release::release;
 use crate::commands::reset::reset;
 use crate::commands::schema::schema;
 use crate::commands::token_offset::token_offset;
-use crate::exit::{Failure, Status, say};
+use crate::exit::{Failure, Status, log_message};
 use crate::migrate::migrate;
 use crate::open_files::{self, FOR_RUN, FOR_RUNTIME};
 use crate::run::run;
@@ -49,7 +49,8 @@ pub fn main_with(schemes: Schemes) -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return exit_code(Err(Failure::system("cannot start the async runtime", &error))),
     };
-    // The watchdog starts while lockctl parses the command line and acquires the lock, which takes about as long.
+    // Spawn the watchdog early. Its startup takes about as long as parsing the command line and acquiring the lock, so
+    // the two overlap.
     let watchdog = if Lockctl::is_run() { Some(runtime.block_on(async { Watchdog::new() })) } else { None };
     let result = match Lockctl::parse_task() {
         Ok(task) => perform(task, watchdog, &schemes, &runtime),
@@ -60,7 +61,8 @@ pub fn main_with(schemes: Schemes) -> ExitCode {
             Ok(usage::report(error).into())
         }
     };
-    // Dropping the runtime would delay the exit, and would wait for a call that hangs, on a disk for example.
+    // Dropping the runtime would delay the exit. It would also wait for any blocking call that hangs, such as one on an
+    // unresponsive disk.
     std::mem::forget(runtime);
     exit_code(result)
 }
@@ -68,7 +70,7 @@ pub fn main_with(schemes: Schemes) -> ExitCode {
 /// Prints the failure, if any, and returns the exit status.
 fn exit_code(result: Result<ExitCode, Failure>) -> ExitCode {
     result.unwrap_or_else(|failure| {
-        say(failure.message);
+        log_message(failure.message);
         failure.status.into()
     })
 }

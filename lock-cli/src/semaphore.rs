@@ -7,15 +7,16 @@ use lock_core::internal::quoted;
 use lock_core::{ErrorKind, Holder, LockClient, Result, Semaphore};
 use tokio::time::timeout;
 
-use crate::exit::say;
+use crate::exit::log_message;
 use crate::service::Service;
 
 const CONCURRENT_READS: usize = 32;
 
-/// Limits the reads for a hint.
+/// The timeout for reading the permits when they are needed only for a hint.
 const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns the holders of the permits, by slot. The service does not store the number of permits.
+/// Returns the holders of the permits, sorted by slot. The service does not store the number of permits, so this either
+/// lists the held slots or reads every possible slot.
 pub(crate) async fn permits(service: &Service, locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
     if service.properties.iter().any(|scheme| scheme.has_cheap_listing) {
         match list_slots(locks, name).await {
@@ -35,7 +36,8 @@ async fn list_slots(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
     Ok(permits)
 }
 
-/// Reads every possible slot, or as many as the user's permissions and the length of the name allow.
+/// Reads every possible slot. Stops early at a slot that the user has no permission to read, or whose lock name is too
+/// long.
 async fn read_slots(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
     let semaphore = locks.semaphore(name, Semaphore::MAX_PERMITS);
     // The first slot is read alone, so that a missing permission costs one request.
@@ -51,11 +53,14 @@ async fn read_slots(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
     Ok(permits)
 }
 
-/// Returns the clients that wait for a permit. Without a queue, only the first one is known: it holds the gate.
+/// Returns the clients that wait for a permit.
+///
+/// The first waiter holds the semaphore's gate lock, and the others queue for that lock. If the backend has no queue,
+/// only the first waiter is known.
 pub(crate) async fn waiters(locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
     let gate = locks.lock(format!("{name}/gate"));
     let Some(mut first) = gate.inspect().await? else { return Ok(Vec::new()) };
-    // These describe its lease on the gate, not a permit.
+    // Clear the token and the remaining time, since they describe the waiter's lease on the gate and not a permit.
     first.token = None;
     first.remaining = None;
     let queue = match gate.waiters().await {
@@ -65,13 +70,14 @@ pub(crate) async fn waiters(locks: &LockClient, name: &str) -> Result<Vec<Holder
     Ok(std::iter::once(first).chain(queue).collect())
 }
 
-/// Reports it if `name` is a semaphore in use, and advises to apply the command `verb` to one of its permits.
+/// If `name` is a semaphore with held permits, prints a hint to use one of the permits instead. `verb` is the action
+/// that the hint suggests, such as "release".
 pub(crate) async fn mention_permits(service: &Service, locks: &LockClient, name: &str, verb: &str) {
     let Ok(response) = timeout(HINT_TIMEOUT, permits(service, locks, name)).await else { return };
     if let Ok(permits) = response
         && let Some(first) = permits.first()
     {
-        say(format_args!(
+        log_message(format_args!(
             "{} is a semaphore with held permits; {verb} one of them, such as {:?}",
             quoted(name),
             first.name

@@ -17,9 +17,13 @@ pub(crate) const FORWARDED_SIGNALS: [Signal; 7] =
 
 /// Catches signals that arrive at this process.
 ///
-/// They are not simply ignored, since programs that are started would inherit that. Signals that were ignored when this
-/// process started stay ignored, here and in the command: `nohup lockctl run` is meant to protect the command.
-/// Blocked ones are unblocked here, and stay blocked in the command, since the watchdog was started before.
+/// The signals are caught rather than ignored, since child processes would inherit an ignored signal.
+///
+/// A signal that was already ignored when this process started stays ignored, both here and in the command, because
+/// `nohup lockctl run` is meant to protect the command.
+///
+/// A signal that was blocked is unblocked in this process. It stays blocked in the command, which inherits its signal
+/// mask from the watchdog, and the watchdog was started before the unblocking.
 #[derive(Debug)]
 pub(crate) struct Signals {
     caught: Vec<(Signal, unix::Signal)>,
@@ -75,7 +79,7 @@ pub(crate) fn unblock(signals: impl IntoIterator<Item = Signal>) -> io::Result<(
     Ok(set?.thread_unblock()?)
 }
 
-/// Returns those of the signals that this process did not ignore when it was started.
+/// Filters out the `signals` that were ignored when this process started.
 pub(crate) fn unignored(signals: &[Signal]) -> io::Result<impl Iterator<Item = Signal>> {
     static AT_START: LazyLock<io::Result<SignalMask>> = LazyLock::new(ignored_signals);
     let ignored = *AT_START.as_ref().map_err(|error| io::Error::new(error.kind(), error.to_string()))?;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::exit::{Failure, Status};
 use crate::output::{print, print_json};
 use crate::platform;
-use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
+use crate::service::{CLOSE_TIMEOUT, Service, ServiceArgs};
 
 /// Run the preflight checks on a service
 ///
@@ -49,7 +49,7 @@ pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Statu
     } else {
         print(&to_text(&address, &findings))?;
     }
-    locks.close(CLOSE_WITHIN).await;
+    locks.close(CLOSE_TIMEOUT).await;
     Ok(status(findings))
 }
 
@@ -57,7 +57,8 @@ fn worst(findings: &[Finding]) -> Level {
     findings.iter().map(|finding| finding.level).max().unwrap_or(Level::Good)
 }
 
-/// Returns the status of the first refusal. Without one, it is 1 if there is a warning, and otherwise 0.
+/// Returns the exit status for the first refused check. If no check was refused, returns 1 if there is a warning, and
+/// otherwise 0.
 fn status(findings: Vec<Finding>) -> Status {
     let worst = worst(&findings);
     match findings.into_iter().find_map(Finding::into_error) {
@@ -84,7 +85,7 @@ fn to_json(service: &str, findings: &[Finding]) -> Value {
 fn to_text(service: &str, findings: &[Finding]) -> String {
     let mut text = format!("{service}\n\n");
     for finding in findings {
-        // JSON keeps the released name.
+        // The text output calls this check "permissions". The JSON output keeps "rights", since that name is released.
         let check = if finding.check == "rights" { "permissions" } else { finding.check };
         text += &format!("{:8} {check:14} {}\n", finding.level, printable(&finding.found));
         for (title, more) in [("impact", consequence(finding)), ("fix", remedy(finding))] {
@@ -104,7 +105,7 @@ fn to_text(service: &str, findings: &[Finding]) -> String {
     text + summary
 }
 
-/// Returns the impact of a finding. A refusal that states none means that locks cannot be acquired.
+/// Returns the impact of a finding. If a refusal states no impact, the impact is that locks cannot be acquired.
 fn consequence(finding: &Finding) -> &str {
     match finding.consequence.as_str() {
         "" if finding.level == Level::Refused => "locks cannot be acquired",
@@ -112,7 +113,8 @@ fn consequence(finding: &Finding) -> &str {
     }
 }
 
-/// Returns the fix for a finding. Most refusals come from the service, which names no remedy.
+/// Returns the fix for a finding. Most refusals are errors from the service and include no fix, so this supplies a
+/// generic one for the kind of error.
 fn remedy(finding: &Finding) -> &str {
     match (finding.remedy.as_str(), finding.error.as_ref().map(Error::kind)) {
         ("", Some(ErrorKind::Unavailable)) => {

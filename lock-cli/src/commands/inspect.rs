@@ -9,7 +9,7 @@ use lock_core::unstable::{TakeoverStatus, takeover_status};
 use lock_core::{Error, ErrorKind, Holder, Leader, Lock, LockClient, Order};
 use serde_json::json;
 
-use crate::exit::{Failure, Status, say};
+use crate::exit::{Failure, Status, log_message};
 use crate::output::{escape_json, print, print_json, print_while_read, reader_has_gone};
 use crate::service::{Service, ServiceArgs};
 use crate::{holder, job, semaphore};
@@ -98,7 +98,7 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
     let holders = lock.holders().await?;
     // Print the holders now, since the other requests may be slow.
     print(&describe_holders(&holders))?;
-    let (waiters, permits, period, mark) = tokio::join!(
+    let (waiters, permits, period, takeover) = tokio::join!(
         lock.waiters(),
         semaphore::permits(service, locks, &args.name),
         lock.last_period(),
@@ -111,15 +111,17 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
     }
     print(&describe_waiters(waiters.as_deref().unwrap_or_default()))?;
     if !permits.is_empty() {
-        let waiters = optional("waiters", semaphore::waiters(locks, &args.name).await).unwrap_or_default();
-        print(&describe_semaphore(&args.name, &permits, &waiters))?;
+        let permit_waiters = optional("waiters", semaphore::waiters(locks, &args.name).await).unwrap_or_default();
+        print(&describe_semaphore(&args.name, &permits, &permit_waiters))?;
     }
     if !holders.is_empty() || !permits.is_empty() {
         report_hidden_waiters(locks, waiters.err());
     }
-    // A failure to read a watermark is reported once, for the period.
-    if let Ok(Some(status)) = mark {
-        print(&describe_takeover(&args.name, &status, !holders.is_empty()))?;
+    // The takeover status and the last period are both read from watermarks. An error is ignored here, so that it is
+    // reported only once, for the period below.
+    if let Ok(Some(status)) = takeover {
+        let is_held = !holders.is_empty();
+        print(&describe_takeover(&args.name, &status, is_held))?;
     }
     if let Some(start) = optional("last period", period)
         && (start.is_some() || args.job.is_some())
@@ -129,21 +131,24 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
     Ok(())
 }
 
-/// Prints a message if the output may lack waiters. `error` is that of reading the queue.
+/// Prints a message if some waiters may be missing from the output. `error` is set if reading the queue has failed.
 fn report_hidden_waiters(locks: &LockClient, error: Option<Error>) {
     match error {
-        Some(error) => say(format_args!("the waiters are unknown: {error}")),
+        Some(error) => log_message(format_args!("the waiters are unknown: {error}")),
         None if locks.capabilities().order == Order::Fifo => {}
-        None => say(format_args!("there may be other waiters: on this backend, not all of them queue")),
+        None => log_message(format_args!("there may be other waiters: on this backend, not all of them queue")),
     }
 }
 
-/// Returns a detail that the backend may lack, or that a user of plain locks may have no permission to read.
+/// Returns the value of an optional detail, or `None` if reading it has failed.
+///
+/// The error is printed unless it is expected: the backend may not support the detail, a user of plain locks may have
+/// no permission to read it, or the lock's name may be invalid for it.
 fn optional<T>(what: &str, result: lock_core::Result<T>) -> Option<T> {
     if let Err(error) = &result
         && !matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied | ErrorKind::InvalidName)
     {
-        say(format_args!("cannot read the {what}: {error}"));
+        log_message(format_args!("cannot read the {what}: {error}"));
     }
     result.ok()
 }
@@ -215,7 +220,8 @@ fn describe_period(args: &InspectArgs, start: Option<SystemTime>) -> String {
     }
 }
 
-/// Prints a line for each change, until the reader has gone or an error occurs that a retry cannot fix.
+/// Prints a line for each change. Stops when no process reads the output any more, or at an error that is not
+/// retryable.
 async fn follow(lock: &Lock, service: &Service, is_json: bool) -> Result<(), Failure> {
     if !is_json {
         service.report_missing_path();

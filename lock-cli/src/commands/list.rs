@@ -86,8 +86,10 @@ fn full_table(holders: &[Holder]) -> String {
     }))
 }
 
-/// Returns a table of at most `width` columns, which cuts nothing. If it is too wide, each holder moves below its row,
-/// and a name that still does not fit moves above it.
+/// Returns a table that is at most `width` characters wide, without truncating any value.
+///
+/// If the table would be too wide, the HOLDER cell moves to a separate line below its row. If a row still does not fit,
+/// its NAME cell moves to a separate line above the row.
 fn fitted_table(holders: &[Holder], width: usize) -> String {
     // The indexes of the first and the last column.
     const NAME: usize = 0;
@@ -105,11 +107,14 @@ fn fitted_table(holders: &[Holder], width: usize) -> String {
     });
     let legend = format!("\n{}", wrap("", LEGEND, Some(width)));
     let mut widths = column_widths(&rows);
-    if widths.iter().map(|width| width + GAP).sum::<usize>() - GAP <= width {
+    let table_width = widths.iter().map(|column_width| column_width + GAP).sum::<usize>() - GAP;
+    if table_width <= width {
         return table(&rows) + &legend;
     }
-    let name_room = width.saturating_sub(widths[NAME + 1..HOLDER].iter().map(|width| width + GAP).sum());
-    widths[NAME] = rows.iter().map(|row| row[NAME].width()).filter(|name| *name <= name_room).max().unwrap_or(0);
+    let middle_width: usize = widths[NAME + 1..HOLDER].iter().map(|column_width| column_width + GAP).sum();
+    let name_room = width.saturating_sub(middle_width);
+    // The NAME column is as wide as the longest name that fits.
+    widths[NAME] = rows.iter().map(|row| row[NAME].width()).filter(|needed| *needed <= name_room).max().unwrap_or(0);
     let mut text = String::new();
     for (index, row) in rows.iter_mut().enumerate() {
         let is_heading = index == 0;

@@ -11,7 +11,7 @@ use crate::args::{CompletionsArgs, HelpArgs, Lockctl, ManArgs};
 use crate::exit::{Failure, Status};
 use crate::output::print;
 
-/// Prints the completions of a shell.
+/// Prints the completion script for a shell.
 pub(crate) fn completions(args: &CompletionsArgs) -> Result<Status, Failure> {
     let mut completions = Vec::new();
     clap_complete::generate(args.shell, &mut Lockctl::command(), "lockctl", &mut completions);

@@ -14,7 +14,7 @@ use crate::output::{print, print_json};
 use crate::semaphore;
 use crate::service::{Service, ServiceArgs};
 
-/// Limits the reads of the holders, which only add to the output.
+/// The timeout for reading the holders. These reads only add detail to the output.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Force-release a lock
@@ -82,32 +82,35 @@ pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Stat
     Ok(Status::DONE)
 }
 
-/// Returns the former holders that are known, or `None` if nothing was released.
+/// Force-releases the lock, or only the holder whose fencing token is `if_token`. Returns the former holders, or `None`
+/// if nothing was released. The list is empty if the lock was released but its former holders are unknown.
 ///
-/// Readers are released atomically, so those returned are the ones just before the request.
-async fn force_release(lock: &Lock, only: Option<FencingToken>) -> lock_core::Result<Option<Vec<Holder>>> {
+/// All readers of a shared lock are released in one atomic request. The returned readers are therefore those that held
+/// the lock just before that request.
+async fn force_release(lock: &Lock, if_token: Option<FencingToken>) -> lock_core::Result<Option<Vec<Holder>>> {
     let mut holders = read_holders(lock).await.unwrap_or_default();
-    if only.is_some() {
-        holders.retain(|holder| holder.token == only);
+    if if_token.is_some() {
+        holders.retain(|holder| holder.token == if_token);
     } else if let [Holder { token: token @ Some(_), mode: Mode::Exclusive, .. }] = holders[..] {
-        // The token proves which holder was removed, since the lock may have changed hands after the read.
+        // The lock may have changed hands since the read, so release it by token first. If that succeeds, the removed
+        // holder is known to be the one that was read.
         let outcome = lock.force_release(token).await?;
         if outcome == Release::Released {
             return Ok(Some(holders));
         }
         holders.clear();
     }
-    let outcome = lock.force_release(only).await?;
+    let outcome = lock.force_release(if_token).await?;
     if outcome == Release::Released { Ok(Some(holders)) } else { Ok(None) }
 }
 
-/// Returns `None` if the read fails or times out.
+/// Returns the current holders, or `None` if the read fails or times out.
 async fn read_holders(lock: &Lock) -> Option<Vec<Holder>> {
     let response = timeout(READ_TIMEOUT, lock.holders()).await.ok()?;
     response.ok()
 }
 
-/// Returns whether the former holder has a takeover delay, which the next one waits for.
+/// Returns whether the next holder has to wait for a takeover delay, because the former holder used one.
 async fn has_pending_takeover_delay(locks: &LockClient, name: &str) -> bool {
     let Ok(response) = timeout(READ_TIMEOUT, takeover_status(locks, name)).await else { return false };
     matches!(response, Ok(Some(status)) if !status.was_released)
@@ -115,7 +118,7 @@ async fn has_pending_takeover_delay(locks: &LockClient, name: &str) -> bool {
 
 /// Describes how long the `removed` holders can keep running, if the service does not notify them.
 fn describe_overlap(removed: &[Holder]) -> String {
-    // The time is shown in whole seconds, and must not be understated.
+    // Add a second, because the time is rounded down to whole seconds for display and must not be understated.
     let longest = removed.iter().filter_map(|holder| holder.remaining).max().map(|left| left + Duration::from_secs(1));
     format!(
         "this backend does not notify a former holder: it keeps running, concurrently with the next one, until its \
@@ -124,7 +127,8 @@ fn describe_overlap(removed: &[Holder]) -> String {
     )
 }
 
-/// `holders` are those after the request, if they are known.
+/// Describes the outcome. `removed` is the result of `force_release`. `holders` lists the holders after the
+/// force-release, or is `None` if they could not be read.
 fn describe(args: &ReleaseArgs, removed: Option<&[Holder]>, holders: Option<&[Holder]>) -> String {
     let name = quoted(&args.name);
     let lines = |verb: &str, holders: &[Holder]| {

@@ -7,7 +7,7 @@ use lock_core::internal::TAKEOVER_MARK_PREFIX;
 use crate::exit::{Failure, Status};
 use crate::job;
 use crate::output::print;
-use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
+use crate::service::{CLOSE_TIMEOUT, Service, ServiceArgs};
 
 /// Delete the record of a job's last period
 ///
@@ -40,12 +40,13 @@ pub(crate) async fn reset(args: &ResetArgs, schemes: &Schemes) -> Result<Status,
         _ if is_mark => "was deleted".to_owned(),
         Ok(Some(start)) => format!("was reset; its last period started at {}", format_rfc3339_seconds(start)),
         Ok(None) => "had no recorded period".to_owned(),
-        // An invalid record has to be deleted too. If a permission is missing instead, the next request fails.
+        // `Denied` means either an invalid record or a missing permission. An invalid record has to be deleted too, so
+        // continue. If a permission is missing, `reset_period` fails below.
         Err(error) if error.kind() == ErrorKind::Denied => "was reset".to_owned(),
         Err(error) => return Err(error.into()),
     };
     lock.reset_period().await?;
     print(&format!("{} {outcome}\n", job::describe(&args.name, args.job.as_deref())))?;
-    locks.close(CLOSE_WITHIN).await;
+    locks.close(CLOSE_TIMEOUT).await;
     Ok(Status::DONE)
 }

@@ -7,7 +7,7 @@ use lock_core::unstable::migration::offset_between;
 
 use crate::exit::{Failure, Status};
 use crate::output::print;
-use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
+use crate::service::{CLOSE_TIMEOUT, Service, ServiceArgs};
 
 /// The lock that is acquired to read a fencing token.
 const NAME: &str = "lockctl/token-offset";
@@ -60,6 +60,6 @@ async fn next_token(service: &Service, schemes: &Schemes) -> Result<FencingToken
     let locks = service.connect(schemes).await?;
     let token = locks.lock(NAME).wait(ACQUIRE_TIMEOUT).acquire().await.map(|guard| guard.token());
     // Closing also releases the lock.
-    locks.close(CLOSE_WITHIN).await;
+    locks.close(CLOSE_TIMEOUT).await;
     Ok(token?)
 }

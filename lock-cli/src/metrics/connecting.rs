@@ -1,12 +1,12 @@
-//! Counts connecting as a part of the acquisition, in the client's own series. Otherwise they would not show a service
-//! that is already down when the job starts.
+//! Records the connection phase as a part of the acquisition, in the same metrics that the client uses. Otherwise the
+//! metrics would not show that a service is already down when the job starts.
 use std::time::Duration;
 
 use metrics::{counter, gauge, histogram};
 
 use crate::exit::{Failure, Status};
 
-/// A run that is connecting. Dropping it records an acquisition, unless it has connected.
+/// A run that is connecting. If it is dropped without having connected, it records an unsuccessful acquisition.
 pub(crate) struct Connecting {
     lock: String,
     /// The outcome to record, or `None` once the run has connected.

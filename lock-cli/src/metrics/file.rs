@@ -7,12 +7,12 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-/// Far more than the metrics of one lock need.
+/// The maximum number of bytes to read from the file. The metrics of one lock need far fewer.
 const SIZE_LIMIT: u64 = 1 << 20;
 
 pub(super) struct MetricsFile {
     path: PathBuf,
-    /// This run's metrics at the last update, which the file already includes.
+    /// This run's metrics as of the last update. The totals in the file already include them.
     included: String,
 }
 
@@ -34,7 +34,8 @@ impl MetricsFile {
             Some(parent) if parent != Path::new("") => parent,
             _ => Path::new("."),
         };
-        // This serializes overlapping runs of a job. The file itself cannot be locked, since it is replaced.
+        // Lock the directory to serialize the updates of overlapping runs. The file itself cannot be locked, since each
+        // update replaces it.
         let directory = File::open(directory)?;
         directory.lock()?;
         let merged = merge(&self.read()?, &self.included, current);
@@ -43,7 +44,8 @@ impl MetricsFile {
         Ok(())
     }
 
-    /// Returns an error for a file that lockctl has not written, so that a wrong path destroys nothing.
+    /// Returns the file's contents, or an empty string if it does not exist. Fails if lockctl did not write the file,
+    /// so that a wrong path does not overwrite other data.
     fn read(&self) -> io::Result<String> {
         match fs::symlink_metadata(&self.path) {
             Ok(metadata) if metadata.is_file() => {}
@@ -63,7 +65,8 @@ impl MetricsFile {
     }
 
     fn replace(&self, text: &str) -> io::Result<()> {
-        // node_exporter reads only names that end in `.prom`. The directory's lock makes a fixed name safe.
+        // node_exporter ignores the temporary file, since it reads only names that end in `.prom`. A fixed name is safe
+        // because the caller has locked the directory.
         let mut temporary = OsString::from(&self.path);
         temporary.push(".lockctl-tmp");
         let _ = fs::remove_file(&temporary);
@@ -81,8 +84,13 @@ impl MetricsFile {
     }
 }
 
-/// Returns `current`, with each counter and histogram increased by what other runs have added to `stored`. Until this
-/// run has acquired the lock, it leaves alone the gauges that it has not raised, so that it does not hide the holder.
+/// Merges this run's metrics, `current`, with the file's contents, `stored`. `included` is the part of `stored` that
+/// this run has contributed.
+///
+/// Each counter and histogram is the sum of this run's value and what other runs have added.
+///
+/// A gauge has this run's value if this run has acquired the lock or has raised that gauge. Otherwise it keeps the
+/// stored value, so that a waiter does not reset the gauges of the holder.
 fn merge(stored: &str, included: &str, current: &str) -> String {
     let stored = HashMap::<_, _>::from_iter(stored.lines().filter_map(sample));
     let included = HashMap::<_, _>::from_iter(included.lines().filter_map(sample));
@@ -100,14 +108,14 @@ fn merge(stored: &str, included: &str, current: &str) -> String {
             text += &format!("{line}\n");
             continue;
         };
-        let stored = stored.get(series).copied().unwrap_or(0.0);
-        let included = included.get(series).copied().unwrap_or(0.0);
+        let stored_value = stored.get(series).copied().unwrap_or(0.0);
+        let included_value = included.get(series).copied().unwrap_or(0.0);
         let merged = if !is_gauge {
-            value + (stored - included).max(0.0)
-        } else if has_acquired || value != 0.0 || included != 0.0 {
+            value + (stored_value - included_value).max(0.0)
+        } else if has_acquired || value != 0.0 || included_value != 0.0 {
             value
         } else {
-            stored
+            stored_value
         };
         text += &format!("{series} {merged}\n");
     }

@@ -14,21 +14,22 @@ use tokio::time::timeout;
 
 pub(crate) use self::connecting::Connecting;
 use self::file::MetricsFile;
-use crate::exit::{Failure, say};
+use crate::exit::{Failure, log_message};
 
 const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long lockctl waits for the last write.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// From a fast request to a long job, in seconds.
+/// The histogram buckets, in seconds. They range from a fast request to a long job.
 const BUCKETS: [f64; 10] = [0.001, 0.01, 0.1, 1.0, 10.0, 60.0, 300.0, 900.0, 3600.0, 14400.0];
 
-/// Runs `work`, and writes the metrics of the client that it builds to `path`.
+/// Runs `work`, which builds a lock client, and writes that client's metrics to `path`.
 ///
-/// A dedicated thread writes the file, since a slow disk must not delay the extensions on this one.
+/// A dedicated thread writes the file, since a slow disk must not delay the lease extensions on the calling thread.
 pub(crate) async fn record<T>(path: &Path, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let recorder = recorder();
+    // Neither channel carries a message: dropping its sender is the signal.
     let (stop, stopped) = mpsc::channel::<()>();
     let (finish, finished) = oneshot::channel::<()>();
     let writer = {
@@ -41,12 +42,15 @@ pub(crate) async fn record<T>(path: &Path, work: impl Future<Output = Result<T, 
     };
     let spawned = thread::Builder::new().name("metrics-file".to_owned()).spawn(writer);
     spawned.map_err(|error| Failure::system("cannot start the thread for --metrics-file", &error))?;
-    // The runtime has only this thread.
+    // A thread-local recorder is enough, since the runtime has only this thread.
     let _recording = metrics::set_default_local_recorder(&recorder);
     let result = work.await;
     drop(stop);
     if timeout(FINISH_TIMEOUT, finished).await.is_err() {
-        say(format_args!("cannot write the metrics file {}: timed out after {FINISH_TIMEOUT:?}", show_path(path)));
+        log_message(format_args!(
+            "cannot write the metrics file {}: timed out after {FINISH_TIMEOUT:?}",
+            show_path(path)
+        ));
     }
     result
 }
@@ -64,7 +68,7 @@ fn write_until_stopped(mut file: MetricsFile, handle: &PrometheusHandle, stopped
             && !has_warned
         {
             has_warned = true;
-            say(format_args!("cannot write the metrics file {}: {error}", show_path(file.path())));
+            log_message(format_args!("cannot write the metrics file {}: {error}", show_path(file.path())));
         }
         if is_last {
             return;

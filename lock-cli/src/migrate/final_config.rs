@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::service::Service;
 
-/// The configuration of a client that uses only the service whose tokens are in use.
+/// The configuration for a client that uses a single service: the one that currently issues the fencing tokens.
 pub(super) struct FinalConfig {
     fields: Map<String, Value>,
     /// Whether a part of the URL has been replaced with [`MASK`].
@@ -15,7 +15,7 @@ pub(super) struct FinalConfig {
 }
 
 impl FinalConfig {
-    /// `service` has a valid configuration with `migrate_to`.
+    /// Derives the configuration from that of `service`, which must be valid and have `migrate_to`.
     pub(super) fn new(service: &Service, status: &MigrationStatus, show_secrets: bool) -> Self {
         let mut fields = service.source().as_object().cloned().unwrap_or_default();
         let target = fields.remove("migrate_to").unwrap_or_default();
@@ -43,7 +43,8 @@ impl FinalConfig {
         self.fields.clone().into()
     }
 
-    /// The values are strings, numbers and lists of strings, which TOML writes as JSON does.
+    /// Formats the configuration as TOML. The values are printed as JSON, which works because they are strings, numbers
+    /// and lists of strings, and those have the same syntax in both formats.
     pub(super) fn to_toml(&self) -> String {
         let mut fields = Vec::from_iter(&self.fields);
         // The URL comes first.
@@ -56,18 +57,19 @@ impl FinalConfig {
     }
 }
 
-/// Returns the URL without its secrets, or `None` if it has none.
+/// Returns the URL with its secrets masked, or `None` if it has no secrets.
 fn masked(text: &str, is_sql: bool) -> Option<String> {
     let Ok(mut url) = text.trim().parse::<LockUrl>() else { return Some(MASK.to_owned()) };
     show_role(&mut url, is_sql);
     let shown = url.to_string();
     let is_plain_user = is_sql && url.password().is_none() && url.user().is_some();
-    // A SQL role without a password is not a secret, even if it is displayed as a mask.
-    let rest = match shown.split_once('@') {
+    // A SQL role without a password is not a secret, although `shown` may have a mask in its place. In that case, only
+    // a mask after the role indicates a secret.
+    let may_be_secret = match shown.split_once('@') {
         Some((_, after_user)) if is_plain_user => after_user,
         _ => shown.as_str(),
     };
-    if rest.contains(MASK) { Some(shown) } else { None }
+    if may_be_secret.contains(MASK) { Some(shown) } else { None }
 }
 
 #[cfg(test)]

@@ -12,9 +12,9 @@ use serde_json::json;
 
 use self::args::{Action, MigrateArgs};
 use self::final_config::FinalConfig;
-use crate::exit::{Failure, Status, say, warn};
+use crate::exit::{Failure, Status, log_message, warn};
 use crate::output::{print, print_json};
-use crate::service::{CLOSE_WITHIN, Service, describe_finding};
+use crate::service::{CLOSE_TIMEOUT, Service, describe_finding};
 
 pub(crate) async fn migrate(args: &MigrateArgs, schemes: &Schemes) -> Result<Status, Failure> {
     if args.action != Action::Switch && (args.back || args.force || args.show_secrets) {
@@ -37,7 +37,7 @@ pub(crate) async fn migrate(args: &MigrateArgs, schemes: &Schemes) -> Result<Sta
     } else {
         switch(args, &service, &migration).await.map(|()| Status::DONE)
     };
-    migration.close(CLOSE_WITHIN).await;
+    migration.close(CLOSE_TIMEOUT).await;
     result
 }
 
@@ -98,13 +98,16 @@ async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) ->
     if !args.force {
         check_before_switch(args, migration, phase).await?;
     }
-    let mut switched = migration.switch(args.back, false).await;
+    let mut skips_copy = false;
+    let mut switched = migration.switch(args.back, skips_copy).await;
     if args.force
         && let Err(error) = &switched
         && error.kind() == ErrorKind::Unsupported
     {
-        say(format_args!("{error}; not copying the records of periodic jobs, so keep migrate_to until each has run"));
-        let skips_copy = true;
+        log_message(format_args!(
+            "{error}; not copying the records of periodic jobs, so keep migrate_to until each has run"
+        ));
+        skips_copy = true;
         switched = migration.switch(args.back, skips_copy).await;
     }
     let status = switched.map_err(|error| {
@@ -116,11 +119,11 @@ async fn switch(args: &MigrateArgs, service: &Service, migration: &Migration) ->
         Failure::new(Status::of(error.kind()), format!("{error}{advice}"))
     })?;
     if status.phase == Phase::NotSwitched {
-        say(format_args!("there is no switch to undo"));
+        log_message(format_args!("there is no switch to undo"));
     }
     let config = FinalConfig::new(service, &status, args.show_secrets);
     if config.is_masked {
-        say(format_args!("replace {MASK} in the printed URL, or run this again with --show-secrets"));
+        log_message(format_args!("replace {MASK} in the printed URL, or run this again with --show-secrets"));
     }
     if args.json {
         return print_json(&config.to_json());
@@ -141,7 +144,7 @@ async fn check_before_switch(args: &MigrateArgs, migration: &Migration, phase: P
     {
         warn(&describe_finding(&swapped));
     }
-    // If the requested switch has already happened, clients may use its target alone.
+    // If the requested switch has already happened, a client is allowed to use only the service that it switched to.
     let is_switched = phase == Phase::Switched;
     let allowed = if is_switched && !args.back {
         Some(outsiders::NEW_SERVICE)

@@ -11,7 +11,8 @@ pub(super) const OLD_SERVICE: usize = 0;
 pub(super) const NEW_SERVICE: usize = 1;
 const SERVICES: [&str; 2] = ["old", "new"];
 
-/// Fails if a client uses only one service, unless that service is `allowed`. Warns of waiters that may do so.
+/// Fails if a client uses only one service, unless that service is `allowed`. Only warns about a waiter whose
+/// configuration is unknown, since that waiter might use both services.
 pub(super) async fn check(migration: &Migration, allowed: Option<usize>) -> Result<(), Failure> {
     let outcome = if allowed.is_some() { "not safe to finish" } else { "not switched" };
     let mut found = migration.outsiders().await.map_err(|error| {
@@ -20,7 +21,7 @@ pub(super) async fn check(migration: &Migration, allowed: Option<usize>) -> Resu
     })?;
     found.claims.retain(|outsider| Some(outsider.service) != allowed);
     let others = if found.claims.len() > 1 { " (lockctl migrate status shows more)" } else { "" };
-    // The unidentified waiters come last.
+    // Unidentified waiters are sorted last, so if the first claim is one of them, all claims are.
     match found.claims.first() {
         Some(first) if first.activity != Activity::WaitsUnidentified => {
             let message = format!("{outcome}: {}{others}; give that client this configuration", describe(first));

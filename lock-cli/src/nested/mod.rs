@@ -1,4 +1,5 @@
-//! The environment variables through which a lockctl passes its configuration to a lockctl in its command.
+//! The environment variables through which `lockctl run` passes its configuration to a nested lockctl, meaning one that
+//! its command starts.
 mod options;
 
 use std::collections::BTreeMap;
@@ -15,25 +16,27 @@ use crate::exit::warn;
 /// The URL of the lock service.
 pub(crate) const URL: &str = "LOCK_URL";
 
-/// A whole configuration: a file, or the table itself in JSON.
+/// A whole configuration: either the path of a file, or the configuration table as inline JSON.
 pub(crate) const CONFIG: &str = "LOCK_CONFIG";
 
 /// The owner of the lock under which the command runs.
 pub(crate) const OWNER: &str = "LOCK_OWNER";
 
-/// The fingerprint of the exported configuration, which distinguishes it from one that the command has set itself.
+/// The fingerprint of the exported configuration. A nested lockctl uses it to distinguish an inherited configuration
+/// from one that the command has set itself.
 const FINGERPRINT: &str = "LOCK_OUTER_CONFIG";
 
 /// [`Resolutions`] in JSON.
 const OPTIONS: &str = "LOCK_OUTER_OPTIONS";
 
-/// What the enclosing runs have taken from their environment. Each URL is represented by its [`url_key`].
+/// The URL options that the enclosing runs have resolved from their environment. In both maps, a URL is represented by
+/// its [`url_key`].
 #[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 struct Resolutions {
     /// The [options for lockctl](ResolvedOptions::for_lockctl) of each exported URL.
     options: BTreeMap<String, BTreeMap<String, String>>,
-    /// The exported URL for each configured one.
+    /// Maps each URL as it was configured to the URL that was exported for it.
     exported: BTreeMap<String, String>,
 }
 
@@ -42,7 +45,7 @@ impl Resolutions {
         env::var(OPTIONS).ok().and_then(|json| serde_json::from_str(&json).ok()).unwrap_or_default()
     }
 
-    /// Turns a configured `url` into the one to export.
+    /// Rewrites the configured `url` into the URL to export, and records the options that only a nested lockctl gets.
     fn export(&mut self, url: &mut String, resolved: ResolvedOptions) {
         let configured = url_key(url);
         for (name, value) in &resolved.for_any_client {
@@ -57,7 +60,8 @@ impl Resolutions {
         if resolved.for_any_client.is_empty() {
             return;
         }
-        // It is no error, since a command may change its environment in order to lock in a second place.
+        // An enclosing run may have resolved the same configured URL differently. That is only a warning, since a
+        // command may change its environment on purpose, in order to use a second set of locks.
         let outer = self.exported.insert(configured, exported.clone());
         if outer.is_some_and(|outer| outer != exported) {
             warn(&format!(
@@ -80,7 +84,7 @@ pub(crate) fn variables(mut config: Value, resolved: Vec<ResolvedOptions>) -> [(
         Value::Object(table) if table.len() == 1 => config["url"].as_str(),
         other => other.as_str(),
     };
-    // A configuration that is only a URL is exported as such, and any other as a table.
+    // A configuration that consists of only a URL is exported as `LOCK_URL`, and any other as `LOCK_CONFIG`.
     let table = if url.is_some() { None } else { Some(config.to_string()) };
     let options = if resolutions == Resolutions::default() { None } else { Some(json!(resolutions).to_string()) };
     [
@@ -95,19 +99,22 @@ pub(crate) fn variables(mut config: Value, resolved: Vec<ResolvedOptions>) -> [(
 pub(crate) fn is_inherited(table: &Value) -> bool {
     match env::var(FINGERPRINT) {
         Ok(exported) => exported == fingerprint(table),
-        // The lockctl of 064b90e exports no fingerprint, and compact JSON with sorted keys.
+        // Release 0.1.0 (064b90e) of lockctl exports no fingerprint. Recognize its table by the format instead, which
+        // is compact JSON with sorted keys.
         Err(_) => env::var_os(OWNER).is_some() && env::var(CONFIG).ok() == Some(table.to_string()),
     }
 }
 
-/// Returns whether `url` is one of those in an inherited table, in its exported or its configured form.
+/// Returns whether `url` is the `url` or the `migrate_to` of an inherited table. `url` may be given either as it was
+/// exported or as it was configured.
 pub(crate) fn has_url(table: &Value, url: &str) -> bool {
     let key = url_key(url);
     let exported = Resolutions::inherited().exported.remove(&key).unwrap_or(key);
     ["url", "migrate_to"].iter().filter_map(|field| table[field].as_str()).any(|own| url_key(own) == exported)
 }
 
-/// Covers the requirements and the address, but no credentials: it remains if the command unsets [`CONFIG`].
+/// Returns a checksum of the table's address and requirements. It excludes the credentials, because the fingerprint
+/// stays in the environment even if the command unsets [`CONFIG`].
 fn fingerprint(table: &Value) -> String {
     let (location, _query) = split_query(table["url"].as_str().unwrap_or_default());
     let address = location.rsplit('@').next();
@@ -115,7 +122,8 @@ fn fingerprint(table: &Value) -> String {
     format!("{:08x}", adler2::adler32_slice(text.as_bytes()))
 }
 
-/// Adds what an outer lockctl has resolved to each URL that it has exported. Any other URL stays as it is.
+/// For each URL in `config` that an outer lockctl has exported, adds the options that the outer lockctl has resolved.
+/// Any other URL is unchanged.
 pub(crate) fn with_inherited_options(mut config: Value) -> Value {
     let options = Resolutions::inherited().options;
     for_each_url(&mut config, |url| {
@@ -126,14 +134,16 @@ pub(crate) fn with_inherited_options(mut config: Value) -> Value {
     config
 }
 
-/// Identifies a URL without its secrets. The checksum covers the options that are masked only in logs.
+/// Returns a key that identifies a URL without containing its secrets. The key consists of the URL as logs show it, and
+/// a checksum that also covers the options that only logs mask.
 fn url_key(url: &str) -> String {
     let Ok(url) = LockConfig::from(url).url().cloned() else { return String::new() };
     format!("{url:#} {:08x}", adler2::adler32_slice(url.to_string().as_bytes()))
 }
 
-/// Visits the URL of a configuration, and then that of a migration's new service.
+/// Calls `visit` with the configuration's URL, and then with its `migrate_to` URL if it has one.
 fn for_each_url(config: &mut Value, mut visit: impl FnMut(&mut String)) {
+    // The empty JSON pointer matches a configuration that is a plain URL instead of a table.
     for pointer in ["", "/url", "/migrate_to"] {
         if let Some(Value::String(url)) = config.pointer_mut(pointer) {
             visit(url);

@@ -16,7 +16,10 @@ const PATH_OPTIONS: [&[&str]; 5] = [
 /// The characters that are encoded in a value.
 const IN_VALUE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b':').remove(b'-').remove(b'.').remove(b'_');
 
-/// Returns the text before the options, and the options. In Go's form for MySQL, the password may have a `?`.
+/// Splits a URL at the `?` that starts its options, and returns the text before and after it.
+///
+/// In the form that Go's MySQL driver uses, `user:password@tcp(host)/db`, the password may contain a `?`. The search
+/// therefore starts at the address.
 pub(super) fn split_query(url: &str) -> (&str, &str) {
     let address = url.rfind("@tcp(").max(url.rfind("@unix(")).unwrap_or(0);
     match url[address..].find('?') {
@@ -48,7 +51,7 @@ pub(super) fn make_paths_absolute(url: &mut String) {
     }
 }
 
-/// Resolves the value of an option, if it is a relative path.
+/// Returns the absolute path if the option's value is a relative path, and otherwise `None`.
 pub(super) fn absolute_value(name: &str, value: &str) -> Option<String> {
     if !PATH_OPTIONS.iter().any(|names| names.contains(&name)) {
         return None;
@@ -57,8 +60,10 @@ pub(super) fn absolute_value(name: &str, value: &str) -> Option<String> {
     absolute(value).or_else(|| absolute(value.trim_matches(['(', ')'])))
 }
 
-/// Resolves the relative path of an existing file or socket; another backend's `key` need not be a path. Symbolic links
-/// are kept, since a rotation may replace them.
+/// Makes a relative path absolute. Returns `None` unless the path names an existing file or socket, because an option
+/// such as `key` need not be a path in a third-party backend.
+///
+/// Symbolic links are not resolved, since a rotation of credentials may replace them.
 pub(super) fn absolute(file: &str) -> Option<String> {
     let file = Path::new(file);
     if file.is_absolute() || !file.exists() || file.is_dir() {

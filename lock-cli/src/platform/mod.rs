@@ -1,7 +1,7 @@
 //! How lockctl finds and signals the processes of its command.
 //!
-//! `native` uses features of Linux, and documents the interface. `portable` does without them for macOS, and
-//! `--cfg fencelock_portable` selects it on Linux so that it can be tested.
+//! The `native` implementation uses Linux-specific features, and documents the interface. The `portable` implementation
+//! is for macOS, and avoids those features. To test it on Linux, select it with `--cfg fencelock_portable`.
 
 #[cfg_attr(any(target_os = "macos", fencelock_portable), path = "portable/mod.rs")]
 #[cfg_attr(not(any(target_os = "macos", fencelock_portable)), path = "native/mod.rs")]
@@ -21,7 +21,7 @@ pub(crate) fn current_process() -> io::Result<Process> {
     read_process(getpid().as_raw_pid())?.ok_or_else(|| io::Error::other("cannot read this process's IDs"))
 }
 
-/// Returns whether the command may have processes left that are not descendants of this one any more.
+/// Returns whether the command may have left processes that are no longer descendants of this process.
 pub(crate) fn orphans_remain() -> bool {
     !tracked_groups(getpid()).is_empty()
 }

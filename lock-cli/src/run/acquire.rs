@@ -11,10 +11,10 @@ use crate::run::verbose::report_wait;
 use crate::run::wait_notices::{FIRST_NOTICE, report_long_wait};
 use crate::signals::Signals;
 
-/// The locks, or why the command is not run.
+/// The outcome of an acquisition: the held locks, or the reason why the command is not run.
 pub(crate) enum Acquired {
     Held(Held),
-    /// Only for a periodic job.
+    /// A periodic job skips this run.
     Skipped,
     Interrupted(Signal),
 }
@@ -23,7 +23,8 @@ pub(crate) enum Acquired {
 ///
 /// If a signal interrupts a request, the client cleans up when the caller closes it.
 pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signals) -> Result<Acquired, Failure> {
-    // Otherwise only a transient error can delay the job, and a notice of that would make cron send mail.
+    // With `-n` or a short wait, only a transient error can cause a long delay. That is not reported, because any
+    // output would make cron send mail.
     let may_wait_long = !args.nonblock && args.wait.is_none_or(|wait| wait > FIRST_NOTICE);
     let acquisition = async {
         let held = tokio::select! {
@@ -50,7 +51,7 @@ pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signa
     }
 }
 
-/// Returns `None` if a periodic job is to be skipped.
+/// Acquires the target, or fails on contention. Returns `None` if a periodic job is to be skipped.
 async fn request(args: &RunArgs, target: &Target) -> Result<Option<Held>, Failure> {
     if let Some(held) = acquire_nested(target).await? {
         return Ok(Some(held));
@@ -71,9 +72,10 @@ async fn contention_failure(args: &RunArgs, target: &Target) -> Failure {
     Failure::new(Status::CONTENDED, target.contention_message(is_reported).await)
 }
 
-/// Handles a target that an enclosing `lockctl run` holds. Returns `None` for any other.
+/// Handles the case that an enclosing `lockctl run` holds the target. Returns `None` if no enclosing run holds it.
 ///
-/// A wait would never end. So a reader inside a reader makes one attempt, and anything else fails.
+/// The enclosing run cannot release its lock before this run exits, so waiting could deadlock. If both runs are
+/// readers, this makes a single attempt. Otherwise it fails immediately.
 async fn acquire_nested(target: &Target) -> Result<Option<Held>, Failure> {
     let Some(owners) = enclosing_owners() else { return Ok(None) };
     let Some((held, mode)) = target.held_by(&owners).await else { return Ok(None) };

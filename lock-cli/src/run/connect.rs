@@ -3,12 +3,13 @@ use std::time::Duration;
 
 use lock_core::{Clock, Error, ErrorKind, LockClient};
 
-use crate::exit::{Failure, log_step, say};
+use crate::exit::{Failure, log_message, log_step};
 use crate::metrics::Connecting;
 use crate::run::wait_notices::{FIRST_NOTICE, NEXT_NOTICE};
 use crate::service::Service;
 
-/// Returns what remains of `wait`. A transient error is always retried, and an outage only if there is a `wait`.
+/// Connects to the service, and returns what remains of `wait`. A transient error is always retried. An outage is
+/// retried only if `wait` is set.
 pub(crate) async fn connect(
     service: &Service,
     locks: &LockClient,
@@ -21,11 +22,12 @@ pub(crate) async fn connect(
     let mut next_notice = started + FIRST_NOTICE;
     let on_failure = |error: &Error, duration: Duration| {
         metrics.attempt_failed(duration);
-        // Without a wait, the retries end soon, and a job that then succeeds should not make cron send mail.
+        // Print a notice only while `wait` has time left. Without a wait the retries end soon, and if the job then
+        // succeeds, its output should not make cron send mail.
         let is_waiting =
             error.kind() == ErrorKind::Unavailable && remaining().is_some_and(|remaining| !remaining.is_zero());
         if is_waiting && clock.now() >= next_notice {
-            say(format_args!("waiting for the service: {error}"));
+            log_message(format_args!("waiting for the service: {error}"));
             next_notice = clock.now() + NEXT_NOTICE;
         } else {
             log_step(|| format!("cannot connect: {error}"));

@@ -2,7 +2,7 @@
 use futures_util::future::{join_all, select_all};
 use lock_core::{BootTime, Clock, LockGuard, LockName, LockSet, LossReason, Permit, Release};
 
-use crate::exit::say;
+use crate::exit::log_message;
 
 pub(crate) struct Held {
     /// Never empty.
@@ -42,7 +42,8 @@ impl Held {
         (self.guards[index].name().clone(), reason)
     }
 
-    /// Releases all locks. Returns one that the service no longer had, although its lease was valid.
+    /// Releases all locks. If the service reports that a lock was not held although its lease was still valid, returns
+    /// the name of the first such lock.
     ///
     /// A failed release is retried in the background, and closing the client reports whether that has succeeded.
     pub(crate) async fn release(&self) -> Option<LockName> {
@@ -52,9 +53,10 @@ impl Held {
             if let Err(error) = &released
                 && !error.is_retryable()
             {
-                say(error);
+                log_message(error);
             }
-            // After the deadline, this response does not prove that the lock was lost early.
+            // `NotHeld` proves an early loss only before the deadline. After the deadline, the lease may simply have
+            // expired.
             let was_gone = matches!(released, Ok(Release::NotHeld)) && Clock::system().now() < deadline;
             if was_gone { Some(guard.name().clone()) } else { None }
         });

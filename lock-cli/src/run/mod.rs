@@ -19,7 +19,7 @@ use lock_core::{Lock, LockClient, LossReason};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
-use crate::exit::{Failure, Status, be_quiet, be_verbose, log_step, say};
+use crate::exit::{Failure, Status, log_message, log_step, set_quiet, set_verbose};
 use crate::holder::describe;
 use crate::metrics::{self, Connecting};
 use crate::open_files;
@@ -33,7 +33,7 @@ use crate::run::target::Target;
 use crate::run::terminal::Terminal;
 use crate::run::verbose::Steps;
 use crate::run::wait_notices::report_takeover;
-use crate::service::{CLOSE_WITHIN, Service};
+use crate::service::{CLOSE_TIMEOUT, Service};
 use crate::signals::{FORWARDED_SIGNALS, Signals};
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::Job;
@@ -45,9 +45,9 @@ const TIMEOUT_AFTER_LOSS: Duration = Duration::from_secs(1);
 /// Runs a command under a lock, with a watchdog that was started before the command line was parsed.
 pub(crate) async fn run(args: &RunArgs, schemes: &Schemes, watchdog: io::Result<Watchdog>) -> Result<Status, Failure> {
     if args.quiet {
-        be_quiet();
+        set_quiet();
     } else if args.verbose {
-        be_verbose();
+        set_verbose();
     }
     platform::check()?;
     let mut watchdog = watchdog.map_err(|error| Failure::system("cannot start the watchdog", &error))?;
@@ -81,7 +81,7 @@ fn apply_conflict_exit_code(args: &RunArgs, failure: Failure) -> Result<Status, 
             log_step(|| failure.message);
             Ok(Status::DONE)
         }
-        Some(code) => Err(Failure { status: Status::wanted(code), ..failure }),
+        Some(code) => Err(Failure { status: Status::from_code(code), ..failure }),
     }
 }
 
@@ -97,9 +97,11 @@ async fn connect_and_run(
     if let Some(delay) = args.takeover_delay {
         service = service.with_takeover_delay(delay);
     }
-    // One client for all attempts to connect, so that each benefits from a slow DNS lookup of the one before.
+    // All connection attempts share one client, so that an attempt can use the result of a slow DNS lookup that the
+    // previous attempt started.
     let locks = service.build(schemes, args.ttl, report_takeover)?;
-    // Before connecting, so that the metrics file is complete even if that fails.
+    // Create the target before connecting. That registers the lock's metrics, so the metrics file is complete even if
+    // connecting fails.
     let mut target = Target::new(&locks, args)?;
     log_step(|| format!("connecting to {}", service.address().unwrap_or_default()));
     let connecting = Connecting::begin(&args.name);
@@ -123,12 +125,12 @@ async fn connect_and_run(
         return result;
     }
     let is_lost = result.as_ref().is_err_and(|failure| failure.status == Status::LOST);
-    let unreleased = locks.close(if is_lost { TIMEOUT_AFTER_LOSS } else { CLOSE_WITHIN }).await;
+    let unreleased = locks.close(if is_lost { TIMEOUT_AFTER_LOSS } else { CLOSE_TIMEOUT }).await;
     if !is_lost {
         steps.released(&unreleased);
     }
     for name in unreleased {
-        say(format_args!("the service may still have a claim on lock {name:?}; it will expire after its TTL"));
+        log_message(format_args!("the service may still have a claim on lock {name:?}; it will expire after its TTL"));
     }
     result
 }
@@ -154,7 +156,7 @@ async fn acquire_and_run(
         Acquired::Held(held) => held,
         Acquired::Skipped => {
             log_step(|| "skipping the command: this period is recorded or over, or the lock is held".to_owned());
-            return Ok(args.conflict_exit_code.map_or(Status::DONE, Status::wanted));
+            return Ok(args.conflict_exit_code.map_or(Status::DONE, Status::from_code));
         }
         Acquired::Interrupted(signal) => return Ok(Status::of_signal(signal.as_raw())),
     };
@@ -165,14 +167,15 @@ async fn acquire_and_run(
     let outcome = supervise(watchdog, &job, &held, signals, terminal).await;
     outcome.report_terminated_leftovers();
     let loss_reason = outcome.loss_reason();
-    let name = outcome.lost_lock.clone().unwrap_or_else(|| held.first_to_expire().guard.name().clone());
-    let (lost_lock, mut failure) = match outcome.verdict(&job.command, name.as_str()) {
+    // A failure names the lock that was lost, or else the one that expires first.
+    let reported_lock = outcome.lost_lock.clone().unwrap_or_else(|| held.first_to_expire().guard.name().clone());
+    let (lost_lock, mut failure) = match outcome.verdict(&job.command, reported_lock.as_str()) {
         Err(failure) if watchdog.must_keep_lock() => {
             // Dropping the guards would release the locks.
             std::mem::forget(held);
             return Err(failure);
         }
-        Err(failure) if failure.status == Status::LOST => (name, failure),
+        Err(failure) if failure.status == Status::LOST => (reported_lock, failure),
         Err(failure) => return Err(failure),
         Ok(status) => {
             log_step(|| format!("the command ended with status {status}"));

@@ -14,7 +14,7 @@ use crate::run::held_locks::Held;
 
 pub(crate) enum Target {
     Lock(Lock),
-    /// With the locks in the order of the command line.
+    /// A set of locks. The second field lists the same locks in the order of the command line.
     Set(MultiLock, Vec<Lock>),
     Semaphore(Semaphore),
     Periodic(PeriodicRun),
@@ -34,7 +34,8 @@ macro_rules! configure {
     }};
 }
 
-/// From this number on, MySQL, Kubernetes and S3 can make a new reader wait.
+/// The lowest limit on readers of any backend. With this many readers, MySQL, Kubernetes and S3 can make a new reader
+/// wait.
 const LOWEST_READER_LIMIT: usize = 8;
 
 /// A holder that blocks the acquisition.
@@ -78,7 +79,7 @@ impl Target {
         self.locks().iter().find_map(unstable::wait_error)
     }
 
-    /// Returns `None` if a periodic job is to be skipped.
+    /// Waits for the target and acquires it. Returns `None` if a periodic job is to be skipped.
     pub(crate) async fn acquire(&self) -> Result<Option<Held>> {
         Ok(match self {
             Self::Lock(lock) => Some(lock.acquire().await?.into()),
@@ -109,10 +110,12 @@ impl Target {
         }
     }
 
-    /// Returns a holder in another process that may block this one. Of a semaphore, it inspects only one slot.
+    /// Returns a holder in another process that might be blocking this process. For a semaphore, it inspects only the
+    /// first slot.
     pub(crate) async fn other_holder(&self) -> Result<Option<Obstacle>> {
         let count = if matches!(self, Self::Semaphore(_)) { 1 } else { usize::MAX };
-        // Another reader explains contention only if no other lock can be the cause.
+        // A reader does not conflict with another reader. It explains the contention only if the target is a single
+        // lock, since otherwise a different lock may be the cause.
         let is_relevant = |holder: &Holder| self.conflicts_with(holder.mode) || matches!(self, Self::Lock(_));
         for lock in self.locks().into_iter().take(count) {
             if let Some(holder) = lock.inspect().await?
@@ -125,7 +128,7 @@ impl Target {
         Ok(None)
     }
 
-    /// Returns the notice for a wait, in which `holder` is the result of [`other_holder`](Self::other_holder).
+    /// Returns the notice to show while waiting. `holder` is the result of [`other_holder`](Self::other_holder).
     pub(crate) fn waiting_notice(&self, holder: Option<&Obstacle>) -> String {
         let is_semaphore = matches!(self, Self::Semaphore(_));
         match holder {
@@ -136,7 +139,8 @@ impl Target {
         }
     }
 
-    /// Explains why the target was not granted. If `may_inspect` is set, it requests the holder and names it.
+    /// Explains why the target was not granted. If `may_inspect` is set, this reads the holder from the service and
+    /// names it in the message.
     pub(crate) async fn contention_message(&self, may_inspect: bool) -> String {
         if let Self::Semaphore(semaphore) = self {
             return format!("{} has no free permit (of {})", self.describe(), semaphore.permits());
@@ -156,7 +160,8 @@ impl Target {
         }
     }
 
-    /// Describes a holder. If both it and this process are readers, adds why this process still has to wait.
+    /// Describes a holder. If the holder and this process are both readers, the description also says why this process
+    /// still has to wait.
     async fn obstacle(&self, lock: &Lock, holder: Holder) -> Obstacle {
         let mut description = describe(&holder);
         if !self.conflicts_with(holder.mode) {
@@ -172,12 +177,12 @@ impl Target {
         self.locks().iter().any(|lock| lock.mode().conflicts_with(mode))
     }
 
-    /// Describes what the space-separated `owners` hold of the target, and returns the mode. A semaphore counts only if
-    /// they hold all of its permits.
+    /// Finds a part of the target that is held by one of `owners`, a space-separated list. Returns a description of
+    /// that part, and the mode in which it is held. A semaphore counts only if the owners hold all of its permits.
     pub(crate) async fn held_by(&self, owners: &str) -> Option<(String, Mode)> {
         if matches!(self, Self::Semaphore(_)) {
             for slot in self.locks() {
-                // Returns `None` at the first permit that is not theirs.
+                // `?` returns `None` at the first permit that none of the owners holds.
                 holder_among(&slot, owners).await?;
             }
             return Some((format!("all permits of {}", self.describe()), Mode::Exclusive));
@@ -190,7 +195,7 @@ impl Target {
         None
     }
 
-    /// Returns the lock that a guard of this target has.
+    /// Returns the target's lock named `name`, which must be the name of one of the target's guards.
     pub(crate) fn lock(&self, name: &LockName) -> Lock {
         self.locks().into_iter().find(|lock| lock.name() == name.as_str()).expect("the target has this lock")
     }

@@ -10,14 +10,14 @@ use rustix::termios::{tcgetpgrp, tcsetpgrp};
 use crate::platform::{current_process, read_process};
 use crate::watchdog::pid1::is_init;
 
-/// How often to check whether this process has come to the foreground. Shells send no signal for that to a job that was
-/// running in the background.
+/// How often to check whether this process has come to the foreground. Polling is necessary because a shell sends no
+/// signal when it moves a running job from the background to the foreground.
 const FOREGROUND_POLL: Duration = Duration::from_millis(200);
 
 /// The terminal that this process was started from, if any.
 ///
-/// Its foreground group reads from it and gets its Ctrl-C. The command has a group of its own, which is put into the
-/// foreground and back.
+/// Only the terminal's foreground process group can read from the terminal and receives Ctrl-C. The command runs in its
+/// own group, so lockctl has to move that group into the foreground and back.
 #[derive(Debug)]
 pub(crate) struct Terminal {
     tty: Option<Tty>,
@@ -37,13 +37,15 @@ impl Terminal {
         Self { tty: Tty::open(), given: false }
     }
 
-    /// Returns whether a command should be in the foreground from its start. In a pipeline the terminal is more likely
-    /// for the last program, such as a pager, and the command gets it on its first access.
+    /// Returns whether the command should be in the foreground from its start.
+    ///
+    /// In a pipeline it should not, since the last program, such as a pager, is more likely to need the terminal. The
+    /// command then gets the terminal when it first accesses it.
     pub(crate) fn is_for_the_command() -> bool {
         io::stdin().is_terminal() && io::stdout().is_terminal()
     }
 
-    /// Puts `group` into the foreground as soon as this process's group is there.
+    /// Waits until this process's group is in the foreground, and then puts `group` there instead.
     ///
     /// Cancel safe: the hand-over happens completely or not at all.
     pub(crate) async fn give_to(&mut self, group: Pid) {
@@ -52,11 +54,11 @@ impl Terminal {
             tokio::time::sleep(FOREGROUND_POLL).await;
         }
         self.given = true;
-        // It may have been stopped for an earlier access to the terminal.
+        // Continue the group, since it may have been stopped for an earlier access to the terminal.
         let _ = kill_process_group(group, process::Signal::CONT);
     }
 
-    /// Puts this process's group into the foreground if `group` is there, and returns whether it was.
+    /// If `group` is in the foreground, puts this process's group there instead. Returns whether it has done so.
     pub(crate) fn reclaim_from(&self, group: Pid) -> bool {
         let Some(tty) = &self.tty else { return false };
         self.given && tty.hand_over(group, tty.own_group)
@@ -79,21 +81,23 @@ impl Terminal {
         self.given
     }
 
-    /// Stops this process's group, as Ctrl-Z has stopped the command, and returns when the shell continues it.
+    /// Stops this process's group, to match a command that Ctrl-Z has stopped. Returns when the shell continues the
+    /// group.
     pub(crate) fn suspend(&self) {
         if let Some(tty) = &self.tty {
             let _ = kill_process_group(tty.own_group, process::Signal::STOP);
         }
     }
 
-    /// If this process is in the foreground, terminates it by SIGINT: only then does a shell abort its script.
+    /// Terminates this process with SIGINT if it is in the foreground. A shell aborts its script only if the child was
+    /// killed by that signal, and not if the child merely exits with the corresponding status.
     pub(crate) fn exit_by_sigint(&self) {
-        // The kernel discards that signal for process 1, which would then abort.
+        // Process 1 is exempt: the kernel would discard its SIGINT, and `emulate_default_handler` would then abort.
         if let Some(tty) = &self.tty
             && tty.is_foreground(tty.own_group)
             && !is_init()
         {
-            // If it fails, there is still the exit status.
+            // If this fails, the caller still exits with the status for SIGINT.
             let _ = signal_hook::low_level::emulate_default_handler(process::Signal::INT.as_raw());
         }
     }

@@ -10,19 +10,19 @@ use crate::exit::{is_verbose, log_step};
 use crate::run::held_locks::Held;
 use crate::run::target::Target;
 
-/// An acquisition that takes longer is reported as a wait.
+/// An acquisition that takes longer than this is reported as a wait.
 const WAIT_NOTICE: Duration = Duration::from_millis(100);
 
 pub(crate) struct Steps {
     /// When the current step started.
-    since: BootTime,
+    step_start: BootTime,
     acquired: Vec<LockName>,
 }
 
 impl Steps {
     pub(crate) fn start(target: &Target) -> Self {
         log_step(|| format!("acquiring {}", target.describe()));
-        Self { since: Clock::system().now(), acquired: Vec::new() }
+        Self { step_start: Clock::system().now(), acquired: Vec::new() }
     }
 
     pub(crate) fn acquired(&mut self, held: &Held) {
@@ -37,16 +37,16 @@ impl Steps {
 
     /// Reports the locks whose release the service has confirmed.
     pub(crate) fn released(&mut self, unreleased: &[LockName]) {
-        let held = self.end_step();
+        let held_for = self.end_step();
         for name in self.acquired.iter().filter(|name| !unreleased.contains(name)) {
-            log_step(|| format!("released lock {name:?} after {held:.3} s"));
+            log_step(|| format!("released lock {name:?} after {held_for:.3} s"));
         }
     }
 
     /// Returns the step's duration in seconds.
     fn end_step(&mut self) -> f64 {
-        let started = std::mem::replace(&mut self.since, Clock::system().now());
-        self.since.since(started).as_secs_f64()
+        let started = std::mem::replace(&mut self.step_start, Clock::system().now());
+        self.step_start.since(started).as_secs_f64()
     }
 }
 

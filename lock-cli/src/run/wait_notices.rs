@@ -1,4 +1,5 @@
-//! The notices that explain a long wait: a status line on a terminal, and otherwise only errors.
+//! The notices that explain a long wait. On a terminal they appear in a status line. Without a terminal, only errors
+//! are reported.
 use std::convert::Infallible;
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
@@ -8,20 +9,21 @@ use std::time::Duration;
 use lock_core::LockName;
 use tokio::time::sleep;
 
-use crate::exit::{is_quiet, say};
+use crate::exit::{is_quiet, log_message};
 use crate::output::width_of;
 use crate::run::target::Target;
 
 /// The delay before the first notice. A short wait needs no explanation.
 pub(super) const FIRST_NOTICE: Duration = Duration::from_secs(2);
 
-/// How often to check who holds the lock, for a terminal. Each check is a request to the service.
+/// How often to check who holds the lock while the status line is shown. Each check is a request to the service.
 const HOLDER_POLL: Duration = Duration::from_secs(5);
 
-/// How often an error is reported without a terminal: often enough to see that it persists, rarely enough for a log.
+/// How often an error is reported without a terminal: often enough to show that it persists, but not so often that it
+/// floods a log.
 pub(super) const NEXT_NOTICE: Duration = Duration::from_secs(60);
 
-/// Set by [`report_takeover`], after which the terminal's line would show an outdated holder.
+/// Set by [`report_takeover`]. From then on the status line is not updated, since it would show an outdated holder.
 static IS_TAKING_OVER: AtomicBool = AtomicBool::new(false);
 
 /// Explains why the command has not started, although the lock is granted.
@@ -31,13 +33,14 @@ pub(super) fn report_takeover(name: &LockName, remaining: Duration) {
         overwrite_line("");
     }
     let seconds = remaining.as_secs_f64();
-    say(format_args!(
+    log_message(format_args!(
         "takeover_delay: the previous holder of lock {name:?} did not release it; waiting {seconds:.1} s more for its \
          lease to expire"
     ));
 }
 
-/// Shows the lock's holder on a terminal. If the lock is free and still not granted, reports why, even without one.
+/// Reports on a long wait. On a terminal, it shows the lock's holder. If the lock is free but an error prevents the
+/// grant, it reports that error, with or without a terminal.
 ///
 /// Ordinary contention is not logged: a job that waits and then succeeds should not make cron send mail.
 pub(crate) async fn report_long_wait(target: &Target) -> Infallible {
@@ -45,7 +48,8 @@ pub(crate) async fn report_long_wait(target: &Target) -> Infallible {
     sleep(FIRST_NOTICE).await;
     loop {
         let problem = match target.other_holder().await {
-            // One free permit does not show that it is this waiter's turn.
+            // A semaphore is reported as contended even if no holder was found, since one free permit does not mean
+            // that it is this waiter's turn.
             Ok(holder) if holder.is_some() || matches!(target, Target::Semaphore(_)) => {
                 show_until_next_check(&mut line, || target.waiting_notice(holder.as_ref())).await;
                 continue;
@@ -57,7 +61,7 @@ pub(crate) async fn report_long_wait(target: &Target) -> Infallible {
             None => sleep(FIRST_NOTICE).await,
             Some(problem) => {
                 if line.is_none() {
-                    say(&problem);
+                    log_message(&problem);
                 }
                 show_until_next_check(&mut line, || problem.clone()).await;
             }
@@ -65,7 +69,9 @@ pub(crate) async fn report_long_wait(target: &Target) -> Infallible {
     }
 }
 
-/// Shows a notice until it is time to check again. Without a terminal there may be many waiters, and each check adds
+/// Shows a notice in the status line until the next check is due.
+///
+/// Without a terminal, this only sleeps, and for longer: unattended jobs may wait in large numbers, and each check adds
 /// load to the service.
 async fn show_until_next_check(line: &mut Option<StatusLine>, notice: impl Fn() -> String) {
     let Some(line) = line else { return sleep(NEXT_NOTICE).await };
@@ -91,7 +97,7 @@ impl StatusLine {
         if IS_TAKING_OVER.load(Ordering::Relaxed) {
             return;
         }
-        // Truncated, since only the last line of a wrapped text could be replaced.
+        // Truncate the text to one line. If it wrapped, only its last line could be overwritten later.
         let width = width_of(io::stderr());
         let text: String = format!("lockctl: {notice}").chars().take(width - 1).collect();
         self.is_shown = true;

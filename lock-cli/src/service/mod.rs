@@ -13,23 +13,26 @@ use tokio::runtime::Handle;
 
 use self::selection::Selection;
 pub(crate) use self::selection::ServiceArgs;
-use crate::exit::{Failure, Status, is_verbose, say, warn};
+use crate::exit::{Failure, Status, is_verbose, log_message, warn};
 use crate::nested;
 
-/// How long lockctl waits for its locks to be released: long enough for a service that is restarting, and short enough
-/// after Ctrl-C. Any remaining lock expires with its TTL.
-pub(crate) const CLOSE_WITHIN: Duration = Duration::from_secs(3);
+/// How long lockctl waits for its locks to be released. It is long enough for a service to restart, and short enough
+/// for a user who has pressed Ctrl-C. A lock that is not released by then expires after its TTL.
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The preflight warnings that `run` prints without `-v`. A later doctor may not see them: it can have another URL and
-/// environment, the job repairs a migration's record, and a lock delay ends. The user has opted into `require`.
+/// The preflight checks whose warnings `run` prints even without `-v`.
+///
+/// A later `lockctl doctor` might not reproduce the first four: it can have a different URL and environment, the run
+/// itself repairs a migration's record, and a lock delay ends. Warnings about `require` are printed because the user
+/// has opted into that check.
 const PRINTED_CHECKS: [&str; 5] = ["environment", "schemas", "migration", "lock_delay", "require"];
 
 /// The selected lock service and its configuration.
 pub(crate) struct Service {
     config: LockConfig,
-    /// The URL or table for a nested lockctl.
+    /// The configuration to pass to a nested lockctl: a URL or a table.
     source: Value,
-    /// The properties of the URL's scheme, and then those of a migration's new service.
+    /// The properties of the URL's scheme. In a migration, a second element has those of the new service.
     pub(crate) properties: Vec<SchemeProperties>,
 }
 
@@ -41,7 +44,7 @@ impl Service {
         Ok(service)
     }
 
-    /// Overrides the configuration's takeover delay, but not for a nested lockctl.
+    /// Overrides the configuration's takeover delay. A nested lockctl does not inherit the override.
     pub(crate) fn with_takeover_delay(mut self, delay: Duration) -> Self {
         unstable::set_takeover_delay(&mut self.config, delay);
         self
@@ -58,8 +61,8 @@ impl Service {
 
     /// Runs the preflight checks and returns a client, which the caller has to close.
     ///
-    /// The client uses the current runtime: lockctl does nothing else that could keep this thread from extending a
-    /// lease, and it starts faster without another thread.
+    /// The client uses the current runtime, so that lockctl starts faster than with another thread. That is safe
+    /// because lockctl does nothing else that could keep this thread from extending a lease.
     pub(crate) async fn connect(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
         refuse_process_scope(schemes.connect_with(&self.config, on_current_runtime).await?)
     }
@@ -74,19 +77,24 @@ impl Service {
         let mut builder = on_current_runtime(schemes.builder(&self.config)?);
         builder = with_stop_margin(builder);
         builder = lock_core::unstable::on_takeover(builder, on_takeover);
-        // The preflight checks the client's TTL. The acquisition reports an invalid one.
+        // Set the TTL on the client, so that the preflight checks cover it. A TTL that is out of range is left for the
+        // acquisition to report.
         let Capabilities { ttl_min, ttl_max, .. } = builder.capabilities();
         if let Some(ttl) = ttl
             && (ttl_min..=ttl_max).contains(&ttl)
         {
             builder = builder.ttl(ttl);
         }
-        // node_exporter rejects a series that occurs in several files, so the lock's name has to be a label.
+        // Label each series with the lock's name. Otherwise the metrics files of different locks would contain the same
+        // series, which node_exporter rejects.
         refuse_process_scope(builder.lock_name_labels(true).build())
     }
 
-    /// Checks the service for a caller that acquires a lock next. If that reports the same errors, the check runs only
-    /// to print its warnings. For the other arguments, see [`unstable::check`].
+    /// Runs the preflight checks for a caller that is about to acquire a lock, and prints their warnings.
+    ///
+    /// On some backends, the acquisition reports the same errors as the checks. Unless the configuration has
+    /// requirements, the checks then run only with `-v`, for their warnings. For `wait` and `on_failure`, see
+    /// [`unstable::check`].
     pub(crate) async fn check(
         &self,
         locks: &LockClient,
@@ -109,13 +117,14 @@ impl Service {
         Ok(())
     }
 
-    /// Returns the findings about the requirements that the preflight's `findings` contradict or put in doubt.
+    /// Returns a finding for each requirement in the configuration that the preflight's `findings` contradict or put in
+    /// doubt.
     pub(crate) fn check_requirements(&self, findings: &[Finding]) -> Vec<Finding> {
         unstable::check_requirements(&self.config, findings)
     }
 
-    /// Returns a client without running the preflight checks. They may need more permissions than inspecting a lock,
-    /// and may create the storage for locks.
+    /// Returns a client without running the preflight checks. The checks may need more permissions than inspecting a
+    /// lock does, and may create the storage for locks.
     pub(crate) fn open(&self, schemes: &Schemes) -> Result<LockClient, Failure> {
         refuse_process_scope(schemes.builder(&self.config)?.build())
     }
@@ -126,7 +135,7 @@ impl Service {
         Ok(self.config.url()?)
     }
 
-    /// Opens the migration that the configuration describes. It has to be closed.
+    /// Opens the migration that the configuration describes. The caller has to close it.
     pub(crate) fn migration(&self, schemes: &Schemes) -> Result<Migration, Failure> {
         // This validates the configuration and the scope of its locks.
         self.open(schemes)?;
@@ -143,7 +152,7 @@ impl Service {
             return Ok(Vec::from_iter(unstable::check_history(schemes, &self.config, locks).await?));
         };
         let findings = migration.check_history().await.into_vec();
-        migration.close(CLOSE_WITHIN).await;
+        migration.close(CLOSE_TIMEOUT).await;
         Ok(findings)
     }
 
@@ -166,13 +175,13 @@ impl Service {
         Ok(unstable::address(&self.config)?)
     }
 
-    /// Warns if the file or directory for the locks does not exist. It may be a typo.
+    /// Warns if the file or directory for the locks does not exist, since the path may have a typo.
     pub(crate) fn report_missing_path(&self) {
         if let Some(local_path) = self.properties.first().and_then(|scheme| scheme.local_path)
             && let Ok(path) = self.config.url().and_then(local_path)
             && !path.exists()
         {
-            say(format_args!("{} does not exist: no lock has been acquired there", path.display()));
+            log_message(format_args!("{} does not exist: no lock has been acquired there", path.display()));
         }
     }
 

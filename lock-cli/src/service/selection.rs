@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::config_file::{ConfigFile, parse_file};
 use crate::config_hints::misspelled_fields;
-use crate::exit::{Failure, Status, say, warn};
+use crate::exit::{Failure, Status, log_message, warn};
 use crate::nested::{self, CONFIG, URL};
 
 /// The default service.
@@ -41,7 +41,7 @@ pub(crate) struct ServiceArgs {
 
 pub(super) struct Selection {
     pub(super) config: LockConfig,
-    /// The URL or table for a nested lockctl.
+    /// The configuration to pass to a nested lockctl: a URL or a table.
     pub(super) source: Value,
 }
 
@@ -70,9 +70,9 @@ impl Selection {
             );
             return Err(Failure::new(Status::CONFIG, message));
         }
-        // Only on a terminal: it would be noise in a log or a mail.
+        // Print this notice only on a terminal. It would be noise in a log or in mail from cron.
         if io::stderr().is_terminal() {
-            say(format_args!("using this user's local file locks; set --url or {URL} to use another service"));
+            log_message(format_args!("using this user's local file locks; set --url or {URL} to use another service"));
         }
         Ok(Self::of(DEFAULT.into()))
     }
@@ -91,6 +91,7 @@ impl Selection {
         let mut source = Value::from(url);
         set_field(&mut source, "namespace", own_namespace(&overridden));
         set_field(&mut source, "takeover_delay", &overridden["takeover_delay"]);
+        // `require` applies only to this process, so it is not added to `source`, which a nested lockctl inherits.
         let mut config = source.clone();
         set_field(&mut config, "require", &overridden["require"]);
         Ok(Self { source, ..Self::of(config) })
@@ -111,7 +112,7 @@ impl Selection {
     }
 }
 
-/// Sets a field unless `value` is null. That turns a plain URL into a table.
+/// Sets a field, unless `value` is null. If `config` is a plain URL, it is first converted into a table.
 fn set_field(config: &mut Value, field: &str, value: &Value) {
     if value.is_null() {
         return;
@@ -122,7 +123,8 @@ fn set_field(config: &mut Value, field: &str, value: &Value) {
     config[field] = value.clone();
 }
 
-/// Returns the namespace of an overridden configuration, unless that is an application's file without lock settings.
+/// Returns the namespace of an overridden configuration. If the configuration is an application's settings file without
+/// lock settings, its `namespace` belongs to the application, so this warns and returns null.
 fn own_namespace(overridden: &Value) -> &Value {
     let namespace = &overridden["namespace"];
     let is_field = |key: &String| field_names().any(|field| field == key);
@@ -136,6 +138,7 @@ fn own_namespace(overridden: &Value) -> &Value {
 
 /// Warns if a URL overrides fields on which fencing tokens depend.
 fn warn_of_ignored_fields(overridden: &Value) {
+    // An empty or zero value counts as unset.
     let is_set = |field: &&str| match &overridden[field] {
         Value::String(text) => !matches!(text.trim(), "" | "0"),
         value => !value.is_null() && *value != 0,
@@ -163,9 +166,9 @@ fn overridden_config(url: &str, args: &ServiceArgs) -> Result<Value, Failure> {
         return Ok(Value::Null);
     }
     let path = Path::new(&file);
-    // A container image may name a file that is mounted only when no URL is given.
+    // A missing file is not an error. A container image may name a file that is mounted only when no URL is given.
     if path.is_dir() || matches!(path.try_exists(), Ok(false)) {
-        say(format_args!(
+        log_message(format_args!(
             "configuration file {} not found; using the URL without requirements or a namespace",
             show_path(path)
         ));
@@ -174,8 +177,10 @@ fn overridden_config(url: &str, args: &ServiceArgs) -> Result<Value, Failure> {
     Ok(read_file(&file)?.config)
 }
 
-/// Returns the fields of an inline configuration that apply to `url`. If it is inherited from an enclosing run, only
-/// the namespace applies, and the takeover delay if the URL is the same.
+/// Returns the fields of an inline configuration that apply to `url`.
+///
+/// If the user has set the configuration, it is returned whole. If it is inherited from an enclosing run, its namespace
+/// applies to any URL, and its takeover delay applies only if `url` is one of that run's URLs.
 fn overridden_inline_config(url: &str, table: Value) -> Value {
     if !nested::is_inherited(&table) {
         return table;
@@ -184,7 +189,7 @@ fn overridden_inline_config(url: &str, table: Value) -> Value {
         warn_of_ignored_fields(&table);
         return json!({ "namespace": table["namespace"], "takeover_delay": table["takeover_delay"] });
     }
-    // A command may use an unrelated service.
+    // The URL differs from the enclosing run's. That is allowed, since a command may use an unrelated service.
     if !table["namespace"].is_null() {
         warn(&format!("the enclosing run's namespace applies to this URL too; for none, unset {CONFIG}"));
     }

@@ -1,7 +1,7 @@
 //! The queue in which lockctl passes each new deadline of the lease to its watchdog.
 //!
-//! A watchdog that was stopped has to find the newest one when it resumes. So lockctl keeps the receiving end too, and
-//! discards the oldest deadlines if the queue is full.
+//! A watchdog that was stopped has to find the newest deadline when it resumes, even if the queue has filled up in the
+//! meantime. So lockctl keeps a copy of the receiving end, through which it discards the oldest deadlines to make room.
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixDatagram;
@@ -33,13 +33,14 @@ impl Sender {
         self.receiver.socket.as_fd()
     }
 
-    /// If this fails, the watchdog keeps an earlier deadline, which is safe.
+    /// Queues a deadline, and discards the oldest ones if the queue is full. If sending still fails, the watchdog keeps
+    /// an earlier deadline, which is safe.
     pub(super) fn send(&self, deadline: Deadline) {
         let line = deadline.to_line();
         while self.socket.send(line.as_bytes()).is_err() {
             let discarded = self.receiver.next();
             if discarded.is_none() {
-                // The watchdog has just emptied the queue.
+                // There is nothing to discard, so the watchdog has just emptied the queue. Try one last time.
                 let _ = self.socket.send(line.as_bytes());
                 return;
             }
@@ -55,7 +56,7 @@ pub(super) struct Receiver {
 
 impl Receiver {
     pub(super) fn new(socket: OwnedFd) -> io::Result<Self> {
-        // The command must not inherit it.
+        // The command must not inherit the socket.
         fcntl_setfd(&socket, FdFlags::CLOEXEC)?;
         let socket = UnixDatagram::from(socket);
         socket.set_nonblocking(true)?;
@@ -78,7 +79,8 @@ impl Receiver {
     }
 }
 
-/// A [`Receiver`] in a runtime. A deadline can also move closer, if the service grants a shorter TTL.
+/// A [`Receiver`] that can be awaited. The watchdog has to notice each deadline as it arrives, because a new deadline
+/// can be earlier than the previous one if the service grants a shorter TTL.
 pub(super) struct AsyncReceiver {
     pub(super) receiver: Receiver,
     readiness: tokio::net::UnixDatagram,

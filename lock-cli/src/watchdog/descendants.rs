@@ -1,8 +1,9 @@
 //! Finds and signals the descendants of this process.
 //!
-//! `timeout`, a shell with job control and another lockctl put what they start into further process groups, so signals
-//! to the command's group are not enough. A scan can be slow, so it runs on a dedicated thread, and the
-//! caller's timers keep running.
+//! Signaling the command's process group is not enough, because some programs start their children in new groups: for
+//! example `timeout`, a shell with job control, or another lockctl.
+//!
+//! A scan for descendants can be slow, so it runs on a dedicated thread while the caller's timers keep running.
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,25 +16,30 @@ use tokio::time::sleep;
 use crate::platform::{self, candidates, current_process, orphans_remain, signal_process, tracked_groups};
 use crate::process::Process;
 
-/// The interval between checks for processes whose exit raises no SIGCHLD here.
+/// The polling interval for processes whose exit sends no SIGCHLD to this process.
 pub(super) const POLL: Duration = Duration::from_millis(10);
 
-/// How often SIGKILL is sent to processes that survive: they belong to another user, or hang in the kernel. It is a
-/// count and not a time, since this process may be paused between a check and a kill for longer than any limit.
+/// How many times SIGKILL is sent before giving up. A process can survive it if it belongs to another user or is stuck
+/// in the kernel.
+///
+/// This is a count rather than a timeout, because this process may be paused between a check and a kill for longer than
+/// any timeout.
 const KILL_ATTEMPTS: u32 = 100;
 
-/// Makes orphaned descendants children of this process if possible, and keeps each child that exits until it is reaped.
+/// Makes this process adopt its orphaned descendants, if the platform supports that. Also ensures that a child that
+/// exits remains a zombie until this process reaps it.
 pub(super) fn adopt_orphans() -> io::Result<()> {
-    // If SIGCHLD was inherited as ignored, the kernel would reap the children itself.
+    // Install a handler for SIGCHLD. If that signal was inherited as ignored, the kernel would reap the children
+    // itself.
     signal_hook::flag::register(Signal::CHILD.as_raw(), Arc::default())?;
     platform::adopt_orphans()
 }
 
-/// A selection of this process's descendants. It never includes those that stayed in its process group.
+/// A selection of this process's descendants. It never includes descendants in this process's own process group.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Descendants {
     includes_other_sessions: bool,
-    /// The earliest start time.
+    /// Processes that started before this time are excluded. The unit is that of `Process::started`.
     since: u64,
     excluded_group: Option<Pid>,
     /// The descendant to start from, instead of this process.
@@ -44,7 +50,8 @@ impl Descendants {
     pub(super) const ALL: Self = Self { includes_other_sessions: true, since: 0, excluded_group: None, root: None };
     pub(super) const IN_SESSION: Self = Self { includes_other_sessions: false, ..Self::ALL };
 
-    /// Excludes older children and their descendants: a process that executes lockctl may already have had some.
+    /// Excludes the children that started before `since`, and their descendants. Such children exist if a process that
+    /// already had children has replaced itself with lockctl through exec.
     pub(super) fn since(self, since: u64) -> Self {
         Self { since, ..self }
     }
@@ -59,13 +66,15 @@ impl Descendants {
 
     /// Lists the processes.
     ///
-    /// A zombie counts if it is a child of this process, since it may have forked during the scan. So an empty list is
-    /// reliable only if the caller reaps nothing in the meantime.
+    /// A zombie is listed if it is a child of this process, since it may have forked during the scan, and the scan may
+    /// have missed its new child. An empty list therefore proves that no process is left only if the caller reaps
+    /// nothing during the scan.
     pub(super) async fn list(self) -> io::Result<Vec<Process>> {
         on_thread(move || self.scan()).await
     }
 
-    /// Sends SIGTERM, and SIGCONT so that a stopped process handles it. Returns the processes that have received it.
+    /// Sends SIGTERM to each process, followed by SIGCONT so that a stopped process can handle it. Returns the
+    /// processes that have received SIGTERM.
     pub(super) async fn terminate(self) -> Vec<Process> {
         on_thread(move || {
             let mut terminated = Vec::new();
@@ -81,9 +90,11 @@ impl Descendants {
         .await
     }
 
-    /// Kills the tracked process groups, on a platform that finds further descendants only while their parents live.
+    /// Kills the tracked process groups. Only a platform that cannot adopt orphans tracks any.
     ///
-    /// The groups are stopped during that search, so that they do no more work however long it takes.
+    /// Such a platform can find descendants in other groups only while their parents are alive, so this scans for them
+    /// before the kill. The groups are stopped during the scan, so that they do no more work, no matter how long it
+    /// takes.
     pub(super) async fn kill_tracked(self) {
         if orphans_remain() {
             self.signal_tracked(Signal::STOP);
@@ -99,7 +110,8 @@ impl Descendants {
         }
     }
 
-    /// Sends SIGKILL once, from this thread. Returns whether there was no process left.
+    /// Scans on the calling thread, and sends SIGKILL once to each process. Returns `true` if the scan found no
+    /// process.
     pub(super) fn kill_blocking(self) -> bool {
         let Ok(found) = self.scan() else { return false };
         for process in &found {
@@ -113,7 +125,12 @@ impl Descendants {
     /// `reap` has to reap this process's children, and return whether no descendant is left.
     pub(super) async fn kill_all(self, mut reap: impl FnMut() -> bool) -> bool {
         for _ in 0..KILL_ATTEMPTS {
-            if reap() || on_thread(move || self.kill_blocking()).await {
+            let is_all_reaped = reap();
+            if is_all_reaped {
+                return true;
+            }
+            let found_no_process = on_thread(move || self.kill_blocking()).await;
+            if found_no_process {
                 return true;
             }
             sleep(POLL).await;
@@ -142,7 +159,7 @@ impl Descendants {
         found
     }
 
-    /// Returns whether a descendant of this process, `own`, belongs to the selection.
+    /// Returns whether the descendant `process` belongs to the selection. `own` is the current process.
     fn includes(self, own: &Process, process: &Process) -> bool {
         if process.is_zombie && process.parent != own.id {
             return false;
@@ -155,10 +172,13 @@ impl Descendants {
     }
 }
 
-/// Runs `work` on a new thread. If the command has used up the limit on tasks, it runs on this one.
+/// Runs `work` on a new thread. If no thread can be started, because the command has used up the limit on tasks, runs
+/// `work` on the calling thread.
 async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Copy + Send + 'static) -> T {
     let (sender, result) = oneshot::channel();
-    let _ = thread::Builder::new().spawn(move || drop(sender.send(work())));
+    let _ = thread::Builder::new().spawn(move || {
+        let _ = sender.send(work());
+    });
     result.await.unwrap_or_else(|_| work())
 }
 

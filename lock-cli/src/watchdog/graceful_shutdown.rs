@@ -1,4 +1,5 @@
-//! Which leftover processes are shutting down after a signal. The command may only have been a wrapper around them.
+//! Decides whether leftover processes are still shutting down after a signal. The command may have been only a wrapper
+//! that exits first, while the processes that do the work need longer.
 use std::cell::RefCell;
 
 use rustix::process::{Pid, Signal};
@@ -25,12 +26,14 @@ impl Forwarded {
     }
 }
 
-/// The shutdown of a command's process group, after the command has ended. It may not have been requested.
+/// Tracks whether the command's process group is shutting down after the command itself has ended. If no signal has
+/// requested a shutdown, the group never counts as shutting down.
 pub(super) struct Shutdown<'a> {
     group: Pid,
     ended: Ended,
     forwarded: &'a Forwarded,
-    /// The members that have received a signal other than SIGTERM, by ID and start time.
+    /// The process ID and start time of each member that has received the shutdown signal and does not ignore it. The
+    /// list is filled at the first check, and is not used for SIGTERM.
     recipients: Option<Vec<(i32, u64)>>,
 }
 
@@ -39,7 +42,7 @@ impl<'a> Shutdown<'a> {
         Self { group, ended, forwarded, recipients: None }
     }
 
-    /// Returns the signal that has requested it.
+    /// Returns the signal that has requested the shutdown, if there is one.
     pub(super) fn signal(&self) -> Option<Signal> {
         let was_fatal = |signal: Signal| {
             [Ended::Killed(signal.as_raw()), Ended::Exited(128 + signal.as_raw())].contains(&self.ended)
@@ -47,9 +50,10 @@ impl<'a> Shutdown<'a> {
         let signals = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::HUP, Signal::USR1, Signal::USR2];
         signals.into_iter().find(|&signal| match signal {
             Signal::TERM => self.forwarded.contains(signal),
-            // A terminal sends these to the group directly.
+            // A terminal sends these signals directly to the group, so they count even if they were not forwarded.
             Signal::INT | Signal::QUIT => self.forwarded.contains(signal) || was_fatal(signal),
-            // A command that has survived one of these has treated it as a request to reload, for example.
+            // These signals count only if they have ended the command. A command that survives one has treated it as
+            // something else, such as a request to reload.
             _ => self.forwarded.contains(signal) && was_fatal(signal),
         })
     }
@@ -58,15 +62,16 @@ impl<'a> Shutdown<'a> {
     pub(super) fn is_in_progress(&mut self, leftovers: &[Process]) -> bool {
         let Some(signal) = self.signal() else { return false };
         if !group_exists(self.group) {
-            // No further signal could be forwarded to the group.
+            // Do not wait any longer, since lockctl could not forward another signal to the group to end the wait.
             return false;
         }
         let mut members = leftovers.iter().filter(|process| process.group == self.group.as_raw_pid());
         if signal == Signal::TERM {
             return members.next().is_some();
         }
-        // Background jobs ignore SIGINT, and those of nohup ignore SIGHUP. Neither they nor what they start later would
-        // ever exit.
+        // Wait only for the members that did not ignore the signal at the first check. Background jobs ignore SIGINT,
+        // and processes under nohup ignore SIGHUP. Waiting for those, or for processes that they start later, would
+        // never end.
         let identity = |process: &Process| (process.id, process.started);
         let recipients = self.recipients.get_or_insert_with(|| {
             members.clone().filter(|member| !member.ignored.contains(signal)).map(identity).collect()

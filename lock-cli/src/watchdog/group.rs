@@ -5,7 +5,7 @@ use tokio::sync::Semaphore;
 use crate::platform::{ADOPTS_ORPHANS, group_exists};
 use crate::watchdog::descendants::Descendants;
 
-/// Sends a signal to `group` if that is still the command's, and returns whether it is.
+/// Sends a signal to `group` if the group still belongs to the command. Returns whether the group does.
 pub(super) fn signal_group(group: Pid, signal: Signal) -> bool {
     let exists = group_exists(group);
     if exists {
@@ -15,9 +15,12 @@ pub(super) fn signal_group(group: Pid, signal: Signal) -> bool {
     exists
 }
 
-/// Forwards a signal to `group`. If it could orphan descendants that cannot be found afterwards, they are found first.
+/// Forwards a signal to `group`.
+///
+/// The signal may end a parent process, and a platform that does not adopt orphans could then no longer find that
+/// parent's descendants. On such a platform, this scans for descendants before it sends the signal.
 pub(super) fn forward(group: Pid, signal: Signal) {
-    // A flood of signals must not start a scan for each.
+    // Limits the concurrent scans during a flood of signals. A signal that gets no permit is sent without a scan.
     static SCANS: Semaphore = Semaphore::const_new(4);
     let needs_scan = !ADOPTS_ORPHANS && !matches!(signal, Signal::TSTP | Signal::CONT);
     let permit = if needs_scan { SCANS.try_acquire().ok() } else { None };

@@ -27,33 +27,37 @@ use crate::watchdog::pid1::{is_init, reap_orphans};
 /// The `argv[0]` that makes this program run as a watchdog.
 pub(crate) const NAME: &str = "lock-watchdog";
 
-/// How many bytes are sent together with the files. Both must fit into the socket, which has 8 KiB on macOS.
+/// The maximum number of bytes to send in the same call as the file descriptors. The bytes and the descriptors must fit
+/// into the socket's buffer together, and that has 8 KiB on macOS.
 const BYTES_WITH_FILES: usize = 4096;
 
-/// The watchdog as lockctl sees it, and later the command that the watchdog runs.
+/// lockctl's handle to the watchdog process, through which it also controls the command once that has started.
 #[derive(Debug)]
 pub(crate) struct Watchdog {
-    /// None after [`kill_with_command`](Self::kill_with_command), which reaps the process. Its ID may then be reused.
+    /// The watchdog process. It is `None` after [`kill_with_command`](Self::kill_with_command), which reaps the
+    /// process, so that the kernel may reuse its ID.
     process: Option<Child>,
     requests: OwnedWriteHalf,
     deadlines: deadlines::Sender,
     reports: Lines<BufReader<OwnedReadHalf>>,
-    /// Whether processes of the command may be running that this one cannot kill: their group has not been reported
-    /// yet, or they have survived SIGKILL.
+    /// Whether the command may have running processes that lockctl cannot kill, either because their group has not been
+    /// reported yet or because they have survived SIGKILL.
     may_have_strays: bool,
 }
 
 impl Watchdog {
     /// Starts a watchdog, which initializes while this process acquires the lock.
     ///
-    /// The socket takes the place of its standard input, and so nothing else that is started meanwhile inherits it.
+    /// The watchdog gets its end of the socket as its standard input. That way, no other process that is started in the
+    /// meantime inherits the socket.
     pub(crate) fn new() -> io::Result<Self> {
         // If the watchdog dies, this process has to terminate the command.
         adopt_orphans()?;
         let deadlines = deadlines::Sender::new()?;
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
-        // In a group of its own: signals for the command's group, or for lockctl's, must not reach it.
+        // The watchdog gets its own process group, so that signals for the command's group or lockctl's do not reach
+        // it.
         let process = Command::new(own_program()?).arg0(NAME).stdin(OwnedFd::from(theirs)).process_group(0).spawn()?;
         let (reports, requests) = UnixStream::from_std(ours)?.into_split();
         if is_init() {
@@ -66,17 +70,20 @@ impl Watchdog {
     /// Sends the job and its first deadline. They are one message, so that the watchdog wakes up only once.
     pub(crate) async fn start(&mut self, job: &Job, until: Deadline) {
         let message = [FILES, job.to_line().as_bytes(), until.to_line().as_bytes()].concat();
-        // If this fails, the end of the reports will show it: a watchdog exits when its socket is shut down.
+        // If sending fails, shut the socket down. The watchdog then exits, and the caller notices that when
+        // `next_report` returns `None`.
         let sent = self.send_with_files(&message[..message.len().min(BYTES_WITH_FILES)]);
         self.may_have_strays = sent.is_ok();
         let _ = match sent {
-            Ok(sent) => self.requests.write_all(&message[sent..]).await,
+            Ok(sent_bytes) => self.requests.write_all(&message[sent_bytes..]).await,
             Err(_) => self.requests.shutdown().await,
         };
     }
 
-    /// Sends the beginning of a message, together with the standard input for the command, the queue of deadlines,
-    /// and the files that keep locks of this host held while any process works under them.
+    /// Sends the beginning of a message, and returns the number of bytes sent.
+    ///
+    /// These file descriptors are attached: the standard input for the command, the queue of deadlines, and the life
+    /// files. A life file keeps a lock on this host held for as long as any process has the file open.
     fn send_with_files(&self, message: &[u8]) -> io::Result<usize> {
         let input = io::stdin();
         let life_files = life_files()?;
@@ -84,10 +91,10 @@ impl Watchdog {
             .into_iter()
             .chain(life_files.iter().map(AsFd::as_fd))
             .collect();
-        let files = SendAncillaryMessage::ScmRights(&files);
-        let mut space = vec![MaybeUninit::uninit(); files.size()];
+        let attachment = SendAncillaryMessage::ScmRights(&files);
+        let mut space = vec![MaybeUninit::uninit(); attachment.size()];
         let mut control = SendAncillaryBuffer::new(&mut space);
-        control.push(files);
+        control.push(attachment);
         Ok(sendmsg(self.requests.as_ref(), &[IoSlice::new(message)], &mut control, SEND_FLAGS)?)
     }
 
@@ -96,16 +103,16 @@ impl Watchdog {
         self.deadlines.send(deadline);
     }
 
-    /// Sends a request without blocking. It is dropped if the watchdog is stopped and the socket is full. Such a short
-    /// line is written completely or not at all.
+    /// Sends a request without blocking. If the watchdog is stopped and the socket is full, the request is dropped. A
+    /// request is short enough to be written either completely or not at all.
     pub(crate) fn send(&mut self, request: ToWatchdog) {
-        // It also fails if the watchdog is gone, which the end of the reports shows.
+        // The write also fails if the watchdog is gone. The caller notices that when `next_report` returns `None`.
         let _ = self.requests.try_write(request.to_line().as_bytes());
     }
 
     /// Returns the watchdog's next report, or `None` if there will be no more.
     ///
-    /// Cancel safe, as reading lines is.
+    /// Cancel safe, because `Lines::next_line` is.
     pub(crate) async fn next_report(&mut self) -> Option<FromWatchdog> {
         let Ok(Some(line)) = self.reports.next_line().await else { return None };
         let report = FromWatchdog::from_line(&line)?;
@@ -124,7 +131,8 @@ impl Watchdog {
         }
     }
 
-    /// Kills a watchdog that has no command, and reaps it. Process 1 of a container may never do that.
+    /// Kills a watchdog that has no command, and reaps it. If it were left to process 1 of a container, it might never
+    /// be reaped.
     pub(crate) fn dismiss(mut self) {
         self.start_kill();
         if let Some(process) = &mut self.process {
@@ -142,10 +150,13 @@ impl Watchdog {
         self.process.as_ref().map(Pid::from_child)
     }
 
-    /// Kills the command, which leads `group`, and its descendants. The watchdog does so too, but it may be stopped.
+    /// Kills the command, which leads `group`, and its descendants.
+    ///
+    /// This asks the watchdog to kill them, but also kills them directly, since the watchdog may be stopped.
     pub(crate) async fn kill_command(&mut self, group: Option<Pid>) {
         self.send(ToWatchdog::Lost);
-        // If the watchdog has exited, `group` may have ended long ago. The last report shows whether anything is left.
+        // If the watchdog has exited, `group` may have ended long ago, so it is not safe to signal. The watchdog's last
+        // report shows whether any process is left.
         if self.has_exited() {
             return;
         }
@@ -155,22 +166,24 @@ impl Watchdog {
             Some(group) if group_exists_below(watchdog, group) => kill_process_group(group, Signal::KILL),
             // The watchdog has reaped the command, so the kernel may reuse the group's ID.
             Some(_) => Ok(()),
-            // It may have been stopped before its first report. Only the watchdog can find the command without a scan.
+            // The group is unknown, perhaps because the watchdog was stopped before its first report. Continue the
+            // watchdog, since it alone can find the command without a scan.
             None => kill_process(watchdog, Signal::CONT),
         };
-        // This process cannot reap them. The watchdog does, and then reports, so it has to be running.
+        // This process cannot reap the watchdog's descendants. The watchdog reaps them and then sends its last report,
+        // so continue it afterwards in case it is stopped.
         let reap_nothing = || false;
         Descendants::ALL.below(watchdog).kill_all(reap_nothing).await;
         let _ = kill_process(watchdog, Signal::CONT);
     }
 
-    /// Kills a watchdog that has failed, and what it leaves of the command. Returns whether no process is left.
+    /// Kills a watchdog that has failed, and the command's remaining processes. Returns whether no process is left.
     pub(crate) async fn kill_with_command(&mut self, group: Option<Pid>) -> bool {
         Descendants::ALL.kill_tracked().await;
-        // Older descendants of this process do not belong to the command.
+        // Descendants that are older than the watchdog do not belong to the command.
         let watchdog = self.id().and_then(|id| read_process(id.as_raw_pid()).ok().flatten());
         let descendants = Descendants::ALL.since(watchdog.map_or(0, |watchdog| watchdog.started));
-        // First, so that it cannot start anything in the meantime.
+        // Kill the watchdog first, so that it cannot start a process in the meantime.
         self.start_kill();
         self.process = None;
         let kill_group_and_reap = || {
@@ -190,7 +203,7 @@ impl Watchdog {
     }
 }
 
-/// Reaps the children that have exited, and returns whether there are no others.
+/// Reaps the children that have exited, and returns whether no child is left.
 fn reap_children() -> bool {
     loop {
         match wait(WaitOptions::NOHANG) {

@@ -10,17 +10,19 @@ use crate::watchdog::messages::FromWatchdog;
 use crate::watchdog::process_tree::ProcessTree;
 use crate::watchdog::socket::Reports;
 
-/// The longest linger time after a shutdown. It only has to let a log filter finish.
+/// The maximum linger time after a graceful shutdown has finished. It only has to be long enough for a log filter to
+/// finish.
 const AFTER_SHUTDOWN: Duration = Duration::from_secs(1);
 
 /// The shortest time between SIGTERM and SIGKILL.
 const MIN_GRACE: Duration = Duration::from_secs(1);
 
-/// The longest interval between checks. No event shows that a process has left the session.
+/// The longest interval between checks. Polling is necessary because no event reports that a process has left the
+/// session.
 const MAX_POLL: Duration = Duration::from_millis(500);
 
-/// Waits for the command, gives what it leaves behind the time `linger` to exit or detach, and terminates the rest.
-/// Returns whether no process is left.
+/// Waits for the command to exit. Its leftover processes then have the time `linger` to exit or to leave the session,
+/// after which the rest are terminated. Returns whether no process is left.
 pub(super) async fn wait_for_all(
     tree: &mut ProcessTree,
     linger: Duration,
@@ -33,16 +35,17 @@ pub(super) async fn wait_for_all(
     if has_leftovers && shutdown.signal().is_none() {
         reports.send(&FromWatchdog::Lingering);
     }
-    let mut since = Instant::now();
+    let mut linger_start = Instant::now();
     let has_lingered = |left: &[Process]| {
         if shutdown.is_in_progress(left) {
-            since = Instant::now();
+            linger_start = Instant::now();
             return false;
         }
         let limit = if shutdown.signal().is_some() { linger.min(AFTER_SHUTDOWN) } else { linger };
-        since.elapsed() >= limit
+        linger_start.elapsed() >= limit
     };
-    if wait_for_session(tree, has_lingered).await {
+    let is_gone = wait_for_session(tree, has_lingered).await;
+    if is_gone {
         return true;
     }
     let terminated = Descendants::IN_SESSION.terminate().await;
@@ -51,14 +54,15 @@ pub(super) async fn wait_for_all(
     }
     let terminated_at = Instant::now();
     let grace = linger.max(MIN_GRACE);
-    if wait_for_session(tree, |_| terminated_at.elapsed() >= grace).await {
+    let is_gone = wait_for_session(tree, |_| terminated_at.elapsed() >= grace).await;
+    if is_gone {
         return true;
     }
     tree.kill(Descendants::IN_SESSION).await
 }
 
-/// Waits until no descendant is left in the session, and returns true. Returns false as soon as `should_stop` returns
-/// true for the remaining ones.
+/// Waits until no descendant is left in the session, and returns `true`. After each check, it passes the remaining
+/// descendants to `should_stop`, and gives up with `false` if `should_stop` returns `true`.
 async fn wait_for_session(tree: &mut ProcessTree, mut should_stop: impl FnMut(&[Process]) -> bool) -> bool {
     let start = Instant::now();
     while !tree.reap() {
@@ -75,7 +79,7 @@ async fn wait_for_session(tree: &mut ProcessTree, mut should_stop: impl FnMut(&[
     true
 }
 
-/// Names the first of these processes, and counts the others, so that the report fits into the socket.
+/// Names the first few processes and only counts the others, so that the report fits into the socket's buffer.
 fn summarize(processes: &[Process]) -> String {
     const NAMED: usize = 5;
     let first: Vec<_> = processes.iter().take(NAMED).map(ToString::to_string).collect();

@@ -8,10 +8,11 @@ use lock_core::BootTime;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use rustix::process::{Pid, Signal};
 
-/// Sent first, together with the open files for the watchdog.
+/// The first bytes that lockctl sends. They only serve to carry the file descriptors for the watchdog.
 pub(crate) const FILES: &[u8] = b"\n";
 
-/// What to run under the lock. It is the first message to the watchdog, which was started before this was known.
+/// What to run under the lock. The watchdog is started before the job is known, so it receives the job as its first
+/// message.
 ///
 /// It has no `Debug`, since a URL among the variables may contain a password.
 #[derive(Clone, PartialEq, Eq)]
@@ -20,13 +21,14 @@ pub(crate) struct Job {
     pub(crate) command: Vec<OsString>,
     /// Variables to set in its environment, or to remove if they have no value.
     pub(crate) variables: Vec<(String, Option<String>)>,
-    /// How long its leftover processes may take to exit.
+    /// How long the command's leftover processes may take to exit.
     pub(crate) linger: Duration,
-    /// Its soft limit on open files.
+    /// The command's soft limit on open files.
     pub(crate) open_files: u64,
 }
 
-/// When the lease expires. The first follows the job, and the others use [a dedicated queue](super::deadlines).
+/// When the lease expires. The first deadline is sent right after the job, and later ones go through [a dedicated
+/// queue](super::deadlines).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Deadline {
     pub(crate) at: BootTime,
@@ -36,7 +38,7 @@ pub(crate) struct Deadline {
 /// From lockctl to its watchdog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ToWatchdog {
-    /// Send this to the command.
+    /// Send this signal to the command.
     Signal(Signal),
     /// The lock is lost: kill the command now.
     Lost,
@@ -47,13 +49,13 @@ pub(crate) enum ToWatchdog {
 pub(crate) enum FromWatchdog {
     /// The command runs, as the leader of this process group.
     Started(Pid),
-    /// The command could not be started: its `errno`.
+    /// The command could not be started. The value is the `errno`.
     NotStarted(i32),
     /// This signal has stopped the command.
     Stopped(Signal),
     /// The watchdog begins to terminate the command, or does not start it, since the lease is lost or about to expire.
     CutShort,
-    /// The command has exited without a signal, and has left processes behind.
+    /// The command has exited and has left processes behind, and no signal has requested a shutdown.
     Lingering,
     /// The watchdog has sent SIGTERM to these processes, which the command has left behind.
     TerminatedLeftovers(String),
@@ -72,10 +74,11 @@ pub(crate) enum Ended {
     Killed(i32),
 }
 
-/// Between the variables and the command. No variable has this name.
+/// The word that separates the variables from the command in a job's line. No variable has this name.
 const COMMAND: &str = "--";
 
-/// Everything is encoded except letters, digits and these characters, so that most commands can be read.
+/// The bytes to percent-encode. Letters, digits and the punctuation below are not encoded, so that most commands stay
+/// readable.
 const ENCODED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'/').remove(b':').remove(b'=');
 
@@ -97,6 +100,7 @@ impl Job {
         let open_files = words.next()?.parse().ok()?;
         let mut words = words.map(|word| percent_decode_str(word).collect::<Vec<u8>>());
         let mut variables = Vec::new();
+        // This loop consumes the variables and the separator, so that only the command's words remain in `words`.
         for word in words.by_ref().take_while(|word| word != COMMAND.as_bytes()) {
             let variable = String::from_utf8(word).ok()?;
             match variable.split_once('=') {

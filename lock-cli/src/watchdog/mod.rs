@@ -37,11 +37,12 @@ use crate::watchdog::socket::{Reports, Requests, Socket};
 use crate::watchdog::spawn::spawn;
 use crate::watchdog::termination::{ORPHAN_GRACE, Termination, sleep_until_and_yield};
 
-/// Signals that would terminate or stop a watchdog. It has to live until the command's process tree is gone.
+/// The signals that the watchdog catches, because they would otherwise terminate or stop it. It has to keep running
+/// until the command's process tree is gone.
 const SURVIVED: [Signal; 7] =
     [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2, Signal::TSTP];
 
-/// Runs the watchdog of one command. It does not use the standard streams, which are the command's.
+/// Runs the watchdog of one command. The watchdog does not use the standard streams, which belong to the command.
 ///
 /// # Errors
 ///
@@ -49,7 +50,7 @@ const SURVIVED: [Signal; 7] =
 pub(crate) fn watch_over() -> io::Result<()> {
     platform::name_watchdog()?;
     adopt_orphans()?;
-    // They get a handler, since the command would inherit ignored or blocked signals.
+    // Catch these signals with a handler. If they were ignored or blocked instead, the command would inherit that.
     for signal in unignored(&SURVIVED)? {
         signal_hook::flag::register(signal.as_raw(), Arc::default())?;
     }
@@ -68,7 +69,7 @@ pub(crate) fn watch_over() -> io::Result<()> {
                 reports.send(&FromWatchdog::Started(group));
                 platform::track(group);
                 kill_on_failure(group, || {
-                    // Only now, since the command inherits the signal mask.
+                    // Unblock SIGCHLD only after the spawn, since the command has to inherit the original signal mask.
                     unblock([Signal::CHILD])?;
                     let runtime = Builder::new_current_thread().enable_all().build()?;
                     runtime.block_on(supervise(group, job.linger, termination, files.deadlines, socket, &reports))
@@ -108,7 +109,9 @@ async fn supervise(
         let is_gone = wait_for_all(&mut tree, linger, &forwarded, reports).await;
         let has_daemon = !tree.reap();
         if has_daemon {
-            // If lockctl has killed the command, its request is in the socket, and has to be read.
+            // A descendant in another session is still running. If the command ended because lockctl killed it, a
+            // `Lost` request is waiting in the socket. Yield, so that the request is read and that descendant is killed
+            // too.
             tokio::task::yield_now().await;
         }
         is_gone
@@ -168,7 +171,8 @@ impl Lease<'_> {
                     self.termination.extend(deadline.at, deadline.ttl);
                 }
                 () = sleep_until_and_yield(self.termination.next_step_at(), &clock) => {
-                    // After a stop of this process, the timer can be ready before the runtime has seen the queue.
+                    // If this process was stopped, the timer can fire before the runtime notices the queued deadlines.
+                    // So read the queue directly before deciding that the step is due.
                     self.apply_queued_extensions();
                     if self.termination.next_step_at() <= clock.now() {
                         return;

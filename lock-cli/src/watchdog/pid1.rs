@@ -11,8 +11,10 @@ pub(crate) fn is_init() -> bool {
     process::id() == 1
 }
 
-/// Starts a task that reaps every child except `watchdog`, whose handle needs its status. Process 1 inherits orphans
-/// from outside of the command's tree, such as those of an exec probe.
+/// Starts a task that reaps every child except `watchdog`, whose exit status the `Watchdog` handle needs.
+///
+/// The task is necessary because process 1 also inherits orphans from outside of the command's tree, such as those of a
+/// container's exec probe.
 pub(super) fn reap_orphans(watchdog: Pid) -> io::Result<()> {
     unblock([Signal::CHILD])?;
     let mut exits = signal(SignalKind::child())?;
@@ -33,7 +35,7 @@ fn reap_zombies_except(watchdog: Pid) {
             && let Some(zombie) = Pid::from_raw(process.id)
             && zombie != watchdog
         {
-            // This fails if it is another process's child, or has been reaped in the meantime.
+            // This fails if the zombie is another process's child, or has been reaped in the meantime.
             let _ = waitpid(Some(zombie), WaitOptions::NOHANG);
         }
     }

@@ -19,7 +19,8 @@ pub(super) struct ProcessTree {
     /// The ID of the command, and of the process group that it leads.
     group: Pid,
     ended: Option<Ended>,
-    /// The child whose stops are reported: the command, and after it one of its orphans.
+    /// The one child whose stops are reported to lockctl. It is the command, or one of the command's orphans after the
+    /// command has exited.
     representative: Option<Pid>,
     changes: unix::Signal,
     reports: Reports,
@@ -51,7 +52,8 @@ impl ProcessTree {
             self.changes.recv().await;
             return;
         }
-        // No orphan raises SIGCHLD here, but each scan does.
+        // Poll instead of waiting for SIGCHLD. On this platform, the exit of an orphan sends no SIGCHLD to this
+        // process, whereas each scan causes one when its `ps` exits.
         sleep(POLL).await;
         while orphans_remain() {
             sleep(POLL).await;
@@ -69,11 +71,11 @@ impl ProcessTree {
         }
     }
 
-    /// Sends SIGTERM to every process, and waits for their exit. None gets it twice: many programs treat a second
-    /// SIGTERM as a request to exit immediately.
+    /// Sends SIGTERM to every process, and waits until all have exited. No process gets the signal twice, because many
+    /// programs treat a second SIGTERM as a request to exit immediately.
     pub(super) async fn terminate(&mut self) {
         if !ADOPTS_ORPHANS {
-            // They cannot be found after their parents have exited.
+            // Scan first, since this platform cannot find descendants after their parents have exited.
             let _ = Descendants::ALL.list().await;
         }
         let group_exists = signal_group(self.group, Signal::TERM);
@@ -118,7 +120,8 @@ impl ProcessTree {
         }
     }
 
-    /// Ctrl-Z stops the whole group, and lockctl expects one report of it.
+    /// Reports to lockctl that `child` has stopped, if that child is the representative. Ctrl-Z stops every process in
+    /// the group, but lockctl expects only one report.
     fn report_stop(&mut self, child: Pid, signal: Signal) {
         let is_in_group = |process: Process| process.group == self.group.as_raw_pid();
         if self.representative.is_none() && read_process(child.as_raw_pid()).ok().flatten().is_some_and(is_in_group) {

@@ -12,16 +12,17 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, Chain, Lines};
 use crate::watchdog::deadlines;
 use crate::watchdog::messages::{Deadline, FILES, FromWatchdog, Job, ToWatchdog};
 
-/// As many files as the kernel passes in one message.
+/// The maximum number of file descriptors that the kernel passes in one message.
 const MAX_FILES: usize = 253;
 
 pub(super) struct Files {
     pub(super) deadlines: deadlines::Receiver,
-    /// They keep a lock held while they are open, and the command inherits them.
+    /// Files that keep a lock held for as long as they are open. The command inherits them.
     _life_files: Vec<OwnedFd>,
 }
 
-/// The socket before there is an async runtime, which would delay the start of the command.
+/// The socket in blocking mode. The watchdog uses it until the command has started, since creating an async runtime
+/// first would delay that start.
 pub(super) struct Socket {
     reader: io::BufReader<UnixStream>,
 }
@@ -33,8 +34,8 @@ impl Socket {
         Ok(Self { reader: io::BufReader::new(socket) })
     }
 
-    /// Receives the open files. The first becomes the standard input of this process, and so of the command. Returns
-    /// `None` if lockctl has no command to run.
+    /// Receives the open files. The first one becomes the standard input of this process, which the command inherits.
+    /// Returns `None` if lockctl has no command to run.
     pub(super) fn receive_files(&self) -> io::Result<Option<Files>> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MAX_FILES))];
         let mut message = RecvAncillaryBuffer::new(&mut space);
@@ -85,19 +86,21 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    /// Sends a report without blocking. Such a short line is sent completely or not at all.
+    /// Sends a report without blocking. A report is short enough to be sent either completely or not at all.
     pub(super) fn send(&self, report: &FromWatchdog) {
         // This fails if lockctl is gone, or has left hundreds of reports unread.
         let _ = send(&self.socket, report.to_line().as_bytes(), SendFlags::DONTWAIT);
     }
 }
 
-/// What was read before there was a runtime, and then what arrives on the socket.
+/// The lines from lockctl: first the bytes that `Socket` had already buffered, and then those that arrive on the
+/// socket.
 type RequestLines = Lines<BufReader<Chain<Cursor<Vec<u8>>, tokio::net::UnixStream>>>;
 
-/// The messages from lockctl. When they end, lockctl is gone: no other process has its end of the socket.
+/// The messages from lockctl. The end of this stream means that lockctl is gone, since no other process has lockctl's
+/// end of the socket.
 pub(super) struct Requests {
-    /// `None` after the end.
+    /// `None` once the stream has ended.
     lines: Option<RequestLines>,
 }
 

@@ -14,7 +14,8 @@ use crate::watchdog::messages::Job;
 pub(super) fn spawn(job: &Job) -> io::Result<Pid> {
     let command = job.command.iter().map(AsRef::as_ref);
     with_limit(job.open_files, || match spawn_words(job, command.clone()) {
-        // A script without a `#!` line. A shell finds it again, and runs it unless it is a binary file.
+        // The program is probably a script without a `#!` line. Pass it to a shell, which looks it up again and runs it
+        // as a script, unless it is a binary file.
         Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
             spawn_words(job, ["/bin/sh", "-c", r#"exec "$0" "$@""#].map(OsStr::new).into_iter().chain(command))
         }

@@ -1,11 +1,11 @@
-//! When a command that is losing its lock gets SIGTERM and SIGKILL.
+//! The schedule on which a command gets SIGTERM and SIGKILL if it is losing its lock.
 use std::time::Duration;
 
 use lock_core::internal::stop_margin;
 use lock_core::{BootTime, Clock};
 
-/// The command gets SIGKILL when a tenth of the TTL is left, and at most 1 s. The rest is for the kernel, which
-/// needs milliseconds to kill a process group, and more on a machine that is short of memory.
+/// The command gets SIGKILL a tenth of the TTL before the lease expires, but at most 1 s before. That margin is for the
+/// kernel, which needs milliseconds to kill a process group, and longer on a machine that is short of memory.
 const KILL_FRACTION: u32 = 10;
 const KILL_AT_MOST: Duration = Duration::from_secs(1);
 
@@ -60,8 +60,10 @@ impl Termination {
     }
 }
 
-/// Waits for `moment`, and then until the runtime has polled its sockets. After a stop, timers fire before the messages
-/// that arrived in the meantime are read.
+/// Waits for `moment`, and then until the runtime has polled its sockets.
+///
+/// The second step matters if this process was stopped: when it resumes, timers would otherwise fire before the
+/// messages that arrived in the meantime are read.
 pub(crate) async fn sleep_until_and_yield(moment: BootTime, clock: &Clock) {
     clock.sleep_until(moment).await;
     tokio::task::yield_now().await;

@@ -9,7 +9,7 @@ use crate::holder;
 /// A backend's value for one capability.
 pub(super) struct Cell {
     pub(super) value: String,
-    /// A sentence that explains the value. It is empty if none is needed.
+    /// A sentence that explains the value, or an empty string if the value needs no explanation.
     pub(super) meaning: &'static str,
 }
 

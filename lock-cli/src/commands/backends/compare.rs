@@ -14,9 +14,9 @@ use crate::output::{print, print_json, terminal_width};
 
 /// A guarantee that is compared.
 struct Aspect {
-    /// Its key in JSON, which must not change.
+    /// The aspect's key in the JSON output. It must not change.
     key: &'static str,
-    /// Its heading in text.
+    /// The aspect's heading in the text output.
     title: &'static str,
     read: fn(&Capabilities) -> String,
 }
@@ -96,21 +96,21 @@ fn restart(backend: &Capabilities) -> String {
     backend.restart.meaning().to_owned()
 }
 
-/// Names the faults by their requirements.
+/// Lists the faults that the backend survives, each by the name of its requirement, such as `exclusion:restart`.
 fn faults(backend: &Capabilities) -> String {
     let met = unstable::faults_survived_by(backend);
     if met.is_empty() { "None.".to_owned() } else { met.join(", ") }
 }
 
-fn yes(yes: bool) -> String {
-    if yes { "Yes." } else { "No." }.to_owned()
+fn yes(is_supported: bool) -> String {
+    if is_supported { "Yes." } else { "No." }.to_owned()
 }
 
 /// Shows what changes for an application whose locks move from one backend to another.
 pub(crate) fn compare(names: &[String], schemes: &Schemes, as_json: bool) -> Result<Status, Failure> {
-    let [from, to] = names else { unreachable!("clap requires two") };
-    let (from, old) = describe(from, schemes)?;
-    let (to, new) = describe(to, schemes)?;
+    let [from_argument, to_argument] = names else { unreachable!("clap requires two") };
+    let (from, old) = describe(from_argument, schemes)?;
+    let (to, new) = describe(to_argument, schemes)?;
     let changes = ASPECTS.iter().map(|aspect| Change { aspect, old: (aspect.read)(&old), new: (aspect.read)(&new) });
     let changes = Vec::from_iter(changes.filter(|change| change.old != change.new));
     if as_json {
@@ -120,14 +120,14 @@ pub(crate) fn compare(names: &[String], schemes: &Schemes, as_json: bool) -> Res
     }
     let width = terminal_width();
     let mut text = format!("Differences between {from} and {to}:\n");
-    // A URL would leave no room for the values.
+    // Each value is labeled with its backend. A URL as the label would leave no room for the value.
     let has_url = from.contains(':') || to.contains(':');
-    let [from, to] = if has_url { ["first", "second"] } else { [from.as_str(), to.as_str()] };
-    let name_width = from.chars().count().max(to.chars().count());
+    let [from_label, to_label] = if has_url { ["first", "second"] } else { [from.as_str(), to.as_str()] };
+    let label_width = from_label.chars().count().max(to_label.chars().count());
     for change in &changes {
         text += &format!("\n{}\n", change.aspect.title);
-        text += &wrap(&format!("  {from:name_width$}  "), &change.old, width);
-        text += &wrap(&format!("  {to:name_width$}  "), &change.new, width);
+        text += &wrap(&format!("  {from_label:label_width$}  "), &change.old, width);
+        text += &wrap(&format!("  {to_label:label_width$}  "), &change.new, width);
     }
     let rest = "All other guarantees are the same. Fencing tokens are not comparable across services: to keep them \
                 increasing, use `lockctl migrate`, or set the token_offset that `lockctl token-offset` prints.";
@@ -136,7 +136,7 @@ pub(crate) fn compare(names: &[String], schemes: &Schemes, as_json: bool) -> Res
     Ok(Status::DONE)
 }
 
-/// Returns how to show a backend's name or a URL, and its capabilities.
+/// Returns the display name and the capabilities of `backend`, which is either the name of a backend or a URL.
 fn describe(backend: &str, schemes: &Schemes) -> Result<(String, Capabilities), Failure> {
     if backend.contains(':') {
         let config = LockConfig::from(backend);

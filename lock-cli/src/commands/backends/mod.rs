@@ -23,7 +23,7 @@ struct Row {
     read: fn(&Capabilities) -> Cell,
 }
 
-/// A row for a field whose values have their own explanations.
+/// Creates the row for a field of `Capabilities` whose type explains each value through a `meaning` method.
 macro_rules! explained_row {
     ($title:literal, $field:ident) => {
         Row { title: $title, read: |backend| Cell::new(backend.$field, backend.$field.meaning()) }
@@ -147,7 +147,8 @@ fn to_text(backends: &[(&Scheme, Result<Capabilities>)], width: Option<usize>) -
     text
 }
 
-/// Returns a column for each backend, in as many tables as `width` requires.
+/// Formats the capabilities with one column per backend. If that is wider than `width`, the columns are split across
+/// several tables.
 fn tables(backends: &[(&Scheme, Result<Capabilities>)], width: Option<usize>) -> String {
     let mut heading = vec!["scheme".to_owned()];
     heading.extend(backends.iter().map(|(scheme, _)| scheme.name().to_owned()));
@@ -168,17 +169,19 @@ fn tables(backends: &[(&Scheme, Result<Capabilities>)], width: Option<usize>) ->
     let mut start = 1;
     while start < widths.len() {
         let fits = |end: &usize| {
-            let columns: usize = widths[start..*end].iter().map(|width| GAP + width).sum();
-            width.is_none_or(|width| widths[0] + columns <= width)
+            let added_width: usize = widths[start..*end].iter().map(|column_width| GAP + column_width).sum();
+            width.is_none_or(|limit| widths[0] + added_width <= limit)
         };
         let end = (start + 1..=widths.len()).rfind(fits).unwrap_or(start + 1);
-        tables.push(table(&Vec::from_iter(rows.iter().map(|row| [&row[..1], &row[start..end]].concat()))));
+        let table_rows = Vec::from_iter(rows.iter().map(|row| [&row[..1], &row[start..end]].concat()));
+        tables.push(table(&table_rows));
         start = end;
     }
     tables.join("\n")
 }
 
-/// Explains each value of a row that occurs, or the row if all its values have one explanation.
+/// Returns the legend for a row, with one entry for each value that a backend has. If all those values share an
+/// explanation, the legend has a single entry for the whole row.
 fn explain(row: &Row, backends: &[&Capabilities], width: Option<usize>) -> String {
     let cells = backends.iter().map(|backend| (row.read)(backend));
     let meaning_by_value = BTreeMap::from_iter(cells.map(|cell| (cell.value, cell.meaning)));
@@ -191,7 +194,7 @@ fn explain(row: &Row, backends: &[&Capabilities], width: Option<usize>) -> Strin
             let mut text = String::new();
             for (value, meaning) in &meaning_by_value {
                 text += &wrap(&prefix, &format!("{value}: {meaning}"), width);
-                // Only the first value has the title.
+                // Only the first entry is prefixed with the row's title.
                 prefix = " ".repeat(prefix.len());
             }
             text

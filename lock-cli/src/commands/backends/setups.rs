@@ -3,7 +3,7 @@ use lock_config::Schemes;
 use lock_config::unstable::{self, Setup};
 use serde_json::{Value, json};
 
-use crate::exit::{Failure, Status, say};
+use crate::exit::{Failure, Status, log_message};
 use crate::layout::wrap;
 use crate::output::{print, print_json, terminal_width};
 
@@ -17,7 +17,7 @@ pub(crate) fn setups(requirements: &[String], schemes: &Schemes, as_json: bool) 
         print(&Vec::from_iter(setups.iter().map(to_text)).join("\n"))?;
     }
     if setups.is_empty() {
-        say(format_args!("no setup meets all of {}", requirements.join(", ")));
+        log_message(format_args!("no setup meets all of {}", requirements.join(", ")));
         return Ok(Status::WARNED);
     }
     Ok(Status::DONE)

@@ -13,15 +13,16 @@ use tokio::time::timeout;
 
 use super::relays::Relays;
 use crate::exit::{Failure, Status};
-use crate::service::{CLOSE_WITHIN, Service};
+use crate::service::{CLOSE_TIMEOUT, Service};
 
-/// How long a request gets to show that it bypasses the relays. A backend may keep retrying a refused connection.
+/// How long to wait for a request while the relays refuse connections. If the request succeeds, it has bypassed them.
+/// The limit is needed because a backend may keep retrying a refused connection.
 const BYPASS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A service whose clients each get their own relays.
 ///
-/// A built-in backend accepts a [`Detour`], which keeps the server's name for TLS. Any other backend gets the relays as
-/// the hosts of its URL.
+/// A built-in backend is redirected to the relays by a [`Detour`], so it still uses the server's name for TLS. For any
+/// other backend, the hosts in the URL are replaced with the addresses of the relays.
 pub(super) struct RelayedService {
     config: LockConfig,
     schemes: Schemes,
@@ -43,6 +44,7 @@ impl RelayedService {
                 url.scheme()
             )));
         }
+        // Probe with a detour that changes no address, to find out whether the backend supports detours.
         let (builder, uses_detour) = Detour::apply(|server| server, || schemes.builder(&config));
         let uses_socket = builder?.into_backend().server_addresses().iter().any(|address| address.starts_with('/'));
         if uses_socket || (!uses_detour && url.hosts().is_empty()) {
@@ -61,12 +63,13 @@ impl RelayedService {
                 set_hosts(url, &addresses);
             }
         }
-        let detour = relays.clone();
-        let (builder, _) = Detour::apply(move |server| detour.address_for(server), || self.schemes.builder(config));
+        let detour_relays = relays.clone();
+        let (builder, _) =
+            Detour::apply(move |server| detour_relays.address_for(server), || self.schemes.builder(config));
         Ok((builder?.into_backend(), relays))
     }
 
-    /// Fails unless the relays carry the requests to the service.
+    /// Checks that the client's requests reach the service through the relays, and by no other route.
     pub(super) async fn check(&self) -> Result<(), Failure> {
         let (backend, relays) = self.open()?;
         let name = LockName::new("conformance-relay")?;
@@ -78,7 +81,7 @@ impl RelayedService {
         relays.set(Network::Refused);
         let is_bypassed = timeout(BYPASS_TIMEOUT, backend.inspect(&name)).await.is_ok_and(|response| response.is_ok());
         relays.set(Network::Healthy);
-        let _ = timeout(CLOSE_WITHIN, backend.close()).await;
+        let _ = timeout(CLOSE_TIMEOUT, backend.close()).await;
         if is_bypassed {
             return Err(unsupported("the client bypasses the relay, which covers only the hosts in the URL"));
         }
@@ -94,7 +97,8 @@ impl RelayedService {
     }
 }
 
-/// Prefers an address that accepts connections: `localhost` has two, and a server may listen on only one.
+/// Resolves `host`, and prefers an address that accepts connections. For example, `localhost` has two addresses, and a
+/// server may listen on only one of them.
 fn resolve(host: &Host) -> Result<SocketAddr, Failure> {
     let port = host.port().ok_or_else(|| unsupported(format_args!("the relay needs a port, as in {host}:PORT")))?;
     let addresses = Vec::from_iter((host.name(), port).to_socket_addrs().into_iter().flatten());

@@ -15,7 +15,7 @@ use tokio::runtime::Runtime;
 
 use self::faults::RelayedService;
 use crate::exit::Failure;
-use crate::service::{CLOSE_WITHIN, Service, ServiceArgs};
+use crate::service::{CLOSE_TIMEOUT, Service, ServiceArgs};
 
 /// Run the conformance suite against a service
 ///
@@ -85,7 +85,7 @@ fn parse_suite_version(text: &str) -> Result<u32, String> {
 
 /// Runs the conformance suite on the operator's own service, with lock names that no other client uses.
 ///
-/// Cases that need the service's own tools, such as for a restart, are skipped.
+/// Cases that need to control the service, for example to restart it, are skipped.
 pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &Runtime) -> Result<ExitCode, Failure> {
     remove_old_reports(args);
     let service = Service::find(&args.service, schemes)?;
@@ -94,7 +94,7 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
     let relayed = if args.network_faults { Some(relayed?) } else { None };
     // Report an unusable service once. Otherwise every case would fail with its own error.
     let locks = runtime.block_on(service.connect(schemes))?;
-    runtime.block_on(locks.close(CLOSE_WITHIN));
+    runtime.block_on(locks.close(CLOSE_TIMEOUT));
     let mut tested = tested_service(&service.to_json(), schemes);
     if let Some(relayed) = relayed {
         runtime.block_on(relayed.check())?;
@@ -120,7 +120,7 @@ fn remove_old_reports(args: &ConformanceArgs) {
         return;
     }
     for file in args.report.iter().chain(&args.junit) {
-        if file.symlink_metadata().is_ok_and(|file| file.is_file()) {
+        if file.symlink_metadata().is_ok_and(|metadata| metadata.is_file()) {
             let _ = fs::remove_file(file);
         }
     }
@@ -151,7 +151,7 @@ fn suite_arguments(args: &ConformanceArgs) -> Vec<OsString> {
     arguments
 }
 
-/// Runs a child process that a case has started.
+/// The entry point of a child process that a conformance case has started.
 pub(crate) fn serve(schemes: &Schemes) -> ExitCode {
     suite("", tested_service("", schemes), schemes).run()
 }
@@ -161,7 +161,7 @@ fn suite(name: &str, service: Tested, schemes: &Schemes) -> Suite {
     Suite::new(name, service).with_service_in_use().with_processes(move |config| open(config, &schemes))
 }
 
-/// Returns the service with this configuration in JSON.
+/// Returns the service to test. `config` is its configuration in JSON.
 fn tested_service(config: &str, schemes: &Schemes) -> Tested {
     let own_config = config.to_owned();
     let schemes = schemes.clone();

@@ -7,7 +7,7 @@ use lock_conformance::Network;
 use lock_conformance::relay::link;
 use lock_core::internal::lock;
 
-/// A relay for each server that the client has needed so far. They are always in the same state.
+/// A relay for each server that the client has needed so far. All relays always simulate the same network state.
 #[derive(Clone)]
 pub(super) struct Relays(Arc<Mutex<State>>);
 
@@ -26,7 +26,7 @@ impl Relays {
         Self(Arc::new(Mutex::new(State { network: Network::Healthy, by_server: HashMap::new() })))
     }
 
-    /// Returns the address of the relay to `server`, and starts it if necessary.
+    /// Returns the address of the relay to `server`. Starts that relay if it is not running yet.
     pub(super) fn address_for(&self, server: SocketAddr) -> SocketAddr {
         let State { network, by_server } = &mut *lock(&self.0);
         let start = || {

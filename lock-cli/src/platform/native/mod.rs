@@ -14,7 +14,8 @@ pub(crate) use self::procfs::{candidates, read_process, signal_process};
 use crate::exit::Failure;
 use crate::process::{Process, SignalMask};
 
-/// Whether a descendant can still be found after the exit of its parent, and raises SIGCHLD here when it exits.
+/// Whether this process adopts orphaned descendants. An adopted process can still be found after its parent has exited,
+/// and its own exit sends SIGCHLD to this process.
 pub(crate) const ADOPTS_ORPHANS: bool = true;
 
 pub(crate) const SEND_FLAGS: SendFlags = SendFlags::NOSIGNAL;
@@ -33,7 +34,8 @@ pub(crate) fn own_program() -> io::Result<PathBuf> {
     Ok("/proc/self/exe".into())
 }
 
-/// Renames this process. `pkill -9 lockctl` must not hit the watchdog too, or nothing would terminate the command.
+/// Renames this process, so that `pkill -9 lockctl` does not also kill the watchdog. Otherwise no process would be left
+/// to terminate the command.
 pub(crate) fn name_watchdog() -> io::Result<()> {
     Ok(rustix::thread::set_name(c"lock-watchdog")?)
 }
@@ -50,18 +52,19 @@ pub(crate) fn adopt_orphans() -> io::Result<()> {
 /// Registers the process group of the command, which has just been started.
 pub(crate) fn track(_group: Pid) {}
 
-/// Returns the process groups that are known without a scan, as children of `_root`. Adoption makes them unnecessary.
+/// Returns the command's process groups that are known without a scan, each represented as a child of `_root`. On Linux
+/// there are none: orphans are adopted, so groups need no tracking.
 pub(crate) fn tracked_groups(_root: Pid) -> Vec<Process> {
     Vec::new()
 }
 
-/// Returns whether `group` is still the command's. Otherwise the kernel may have reused its ID.
+/// Returns whether `group` still belongs to the command. If it does not, the kernel may have reused its ID.
 pub(crate) fn group_exists(group: Pid) -> bool {
     let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     !matches!(waitid(WaitId::Pgid(Some(group)), peek), Err(Errno::CHILD))
 }
 
-/// Like [`group_exists`], for the parent of a `watchdog` that is alive.
+/// Like [`group_exists`], but called by lockctl while its `watchdog` is alive and is the command's parent.
 pub(crate) fn group_exists_below(watchdog: Pid, group: Pid) -> bool {
     matches!(read_process(group.as_raw_pid()), Ok(Some(leader)) if leader.parent == watchdog.as_raw_pid())
 }

@@ -15,16 +15,17 @@ pub(crate) fn read_process(id: i32) -> io::Result<Option<Process>> {
 }
 
 fn parse(id: i32, stat: &str) -> Option<Process> {
-    // The program's name may contain anything, and ends with the last parenthesis.
+    // The program's name is in parentheses and may itself contain any character, so it ends at the last `)`.
     let (_id, after_id) = stat.split_once('(')?;
     let (program, fields) = after_id.rsplit_once(") ")?;
     let fields = Vec::from_iter(fields.split(' '));
-    // As proc_pid_stat(5) numbers them.
+    // `number` is the field's number in proc_pid_stat(5). The first field after the program's name is number 3.
     let field = |number: usize| fields.get(number - 3);
     Some(Process {
         id,
         program: program.to_owned(),
-        // The state is that of the main thread, which may exit before the others.
+        // Field 3 is the state of the main thread, which may exit before the other threads. So the process is a zombie
+        // only if field 20, the number of threads, is at most 1.
         is_zombie: matches!(*field(3)?, "Z" | "X") && matches!(*field(20)?, "0" | "1"),
         parent: field(4)?.parse().ok()?,
         group: field(5)?.parse().ok()?,
@@ -34,11 +35,14 @@ fn parse(id: i32, stat: &str) -> Option<Process> {
     })
 }
 
-/// Sends a signal, and returns whether it was sent. It is not if the process is another user's, or has been reaped:
-/// its ID may then belong to a process that started later.
+/// Sends a signal, and returns whether it was sent.
+///
+/// No signal is sent if the process belongs to another user. Nor is one sent if the process has been reaped, since its
+/// ID may then belong to a newer process.
 pub(crate) fn signal_process(process: &Process, signal: Signal) -> bool {
     let Some(id) = Pid::from_raw(process.id) else { return false };
-    // The descriptor keeps referring to the process that the check sees, however long this thread is paused.
+    // Open the pidfd before checking the start time. It then refers to the process that was checked, even if this
+    // thread is paused and the ID is reused before the signal is sent.
     let descriptor = pidfd_open(id, PidfdFlags::empty());
     if !matches!(read_process(process.id), Ok(Some(current)) if current.started == process.started) {
         return false;
@@ -46,15 +50,16 @@ pub(crate) fn signal_process(process: &Process, signal: Signal) -> bool {
     match descriptor.and_then(|descriptor| pidfd_send_signal(descriptor, signal)) {
         Ok(()) => true,
         Err(Errno::SRCH) => false,
-        // Linux before 5.3 and some seccomp profiles lack either call.
+        // Fall back to kill(2): Linux before 5.3 and some seccomp profiles lack one or both of the pidfd calls.
         Err(_) => kill_process(id, signal).is_ok(),
     }
 }
 
-/// Returns processes among which are the descendants of `_root`, which is this one or its watchdog.
+/// Returns a list of processes that includes the descendants of `_root`, which is this process or its watchdog.
 ///
-/// The kernel's lists of children keep the cost independent of the host's other processes. A kernel without
-/// `CONFIG_PROC_CHILDREN` has none, and all processes are read. Either way, one that is being reparented may be missed.
+/// This follows the kernel's lists of children, so the cost does not depend on the host's other processes. A kernel
+/// without `CONFIG_PROC_CHILDREN` has no such lists, and then all processes are read. Either way, a process that is
+/// being reparented may be missed.
 pub(crate) fn candidates(_root: Pid) -> io::Result<Vec<Process>> {
     let own = process::id().cast_signed();
     if if_visible(File::open(format!("/proc/{own}/task/{own}/children")))?.is_none() {
@@ -89,7 +94,8 @@ fn numbered_entries(directory: &str) -> io::Result<Vec<i32>> {
     Ok(numbers)
 }
 
-/// Returns `None` for a process that has exited or is hidden. Other errors, such as a lack of descriptors, are kept.
+/// Converts an error into `None` if it means that the process has exited or is hidden. Other errors, such as a lack of
+/// descriptors, are returned.
 fn if_visible<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result.as_ref().err().and_then(Errno::from_io_error) {
         Some(Errno::NOENT | Errno::SRCH | Errno::ACCESS | Errno::PERM) => Ok(None),
@@ -102,6 +108,7 @@ pub(super) fn check_proc() -> io::Result<()> {
     check(process::id(), fs::read_link("/proc/self"))
 }
 
+/// Checks that `shown`, the target of the link `/proc/self`, is this process's ID, `own`.
 fn check(own: u32, shown: io::Result<PathBuf>) -> io::Result<()> {
     let shown = shown.map_err(|error| io::Error::other(format!("it is not mounted: {error}")))?;
     if shown == Path::new(&own.to_string()) {

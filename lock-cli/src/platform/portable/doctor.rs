@@ -1,5 +1,5 @@
-//! The checks that `lockctl doctor` adds on macOS. They test the port's assumptions on the user's machine, with real
-//! runs of lockctl in a temporary directory.
+//! The checks that `lockctl doctor` adds on macOS. They run lockctl in a temporary directory, to test whether the
+//! assumptions of the portable implementation hold on the user's machine.
 use std::error::Error;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
@@ -23,7 +23,7 @@ type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a lock has to stay held.
+/// How long a trial waits before it checks that a lock is still held.
 const OBSERVATION: Duration = Duration::from_millis(200);
 
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
@@ -81,7 +81,7 @@ async fn watchdog(directory: &Path) -> Outcome {
 
 async fn liveness(directory: &Path) -> Outcome {
     let mut run = Run::start(directory, "echo $PPID; read -r _ <&1").await?;
-    // Neither may react to the death of the other.
+    // Stop lockctl first, so that neither lockctl nor its watchdog can react to the death of the other.
     run.signal(Signal::STOP)?;
     kill_process(run.watchdog, Signal::KILL)?;
     run.signal(Signal::KILL)?;
@@ -97,8 +97,10 @@ async fn signals(directory: &Path) -> Outcome {
     run.wait_for_exit_and_release().await
 }
 
-/// A `lockctl run` with SIGHUP ignored. Its script prints the watchdog's ID, and exits at the latest when this is
-/// dropped: it reads from the socket that is its standard output.
+/// A `lockctl run` that was started with SIGHUP ignored.
+///
+/// Its script prints the watchdog's process ID, and reads from the socket that is the script's standard output.
+/// Dropping this value closes the socket, so the script exits then at the latest.
 struct Run {
     lockctl: KillOnDrop,
     watchdog: Pid,
@@ -131,6 +133,7 @@ impl Run {
             .map(KillOnDrop)?;
         let mut socket = BufReader::new(UnixStream::from_std(ours)?);
         let line = (&mut socket).lines().next_line().await?.ok_or("the command exited early")?;
+        // The first line is the watchdog's process ID. If it is anything else, the line itself becomes the error.
         let watchdog = line.parse().ok().filter(|id| *id > 1).and_then(Pid::from_raw).ok_or(line)?;
         Ok(Self { lockctl, watchdog, socket, backend: FileBackend::new(FileConfig::new(directory)) })
     }

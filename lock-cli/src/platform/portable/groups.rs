@@ -1,7 +1,8 @@
-//! Decides which processes belong to the command: those of its group, and of the groups of their descendants.
+//! Decides which processes belong to the command: the members of its process group and, recursively, the members of the
+//! groups that their descendants have created.
 //!
-//! A process keeps its group when its parent exits. So a descendant is missed only if it is in another group, and has
-//! lost its connection to the command before the first listing.
+//! A process keeps its group when its parent exits. A descendant is therefore missed only if it has moved to another
+//! group, and an ancestor that linked it to the command has exited before the first process listing.
 use std::collections::{BTreeMap, HashMap};
 
 use crate::process::Process;
@@ -58,10 +59,12 @@ impl Groups {
         }
     }
 
-    /// Returns the live members as children of `parent`.
+    /// Returns the live members of all groups, each represented as a child of `parent`. `listing` is `None` if the
+    /// processes could not be listed.
     ///
-    /// A group without a listed member is returned itself, with a negative ID: `listing` is `None` if it has failed,
-    /// and it can miss a process that was being forked.
+    /// If no member of a group is listed, the result has one entry for the whole group, with the negated group ID. The
+    /// group may still have members, since a listing can miss a process that was being forked. That entry is omitted
+    /// only if the listing has succeeded and the group has been killed.
     pub(super) fn members(&self, listing: Option<Vec<Process>>, parent: i32) -> Vec<Process> {
         let mut found = Vec::new();
         for (&id, &Group { session, is_killed }) in &self.by_id {
@@ -72,7 +75,8 @@ impl Groups {
             if listing.is_none() {
                 found.push(whole);
             } else if found.len() == count_before && !is_killed {
-                // It may consist of zombies that are never reaped, so it must not count as shutting down.
+                // The group may consist of zombies that are never reaped. Give the entry an invalid group ID, so that a
+                // graceful shutdown does not count it as a member and wait for it forever.
                 found.push(Process { group: -1, ..whole });
             }
         }

@@ -1,7 +1,7 @@
-//! Processes on macOS, which has no `/proc`, and gives orphans to launchd. `native` documents the interface.
+//! Processes on macOS, which has no `/proc` and reparents orphans to launchd. `native` documents the interface.
 //!
-//! This process remembers the command's [process groups](groups) instead. The kernel reports whether a group exists,
-//! so a command that leaves nothing behind needs no [listing](ps).
+//! Since this process cannot adopt orphans, it tracks the command's [process groups](groups). The kernel reports
+//! whether a group exists, so no [process listing](ps) is needed if the command leaves nothing behind.
 
 mod doctor;
 mod groups;
@@ -28,17 +28,19 @@ use crate::process::Process;
 
 pub(crate) const ADOPTS_ORPHANS: bool = false;
 
-/// Rust programs ignore SIGPIPE.
+/// No flag is needed to suppress SIGPIPE, since Rust programs ignore that signal.
 pub(crate) const SEND_FLAGS: SendFlags = SendFlags::empty();
 
-/// Much less than a machine needs to use all of its process IDs.
+/// How often groups that have ended are forgotten. A machine needs much longer to cycle through all process IDs and
+/// reuse one.
 const FORGET_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the command's groups, and forgets those that have ended.
 fn groups() -> MutexGuard<'static, Groups> {
     static GROUPS: Mutex<Groups> = Mutex::new(Groups::new());
     let mut groups = lock(&GROUPS);
-    // EPERM means that its members belong to another user, or on macOS, that they are zombies.
+    // Only ESRCH means that a group has ended. EPERM means that its members belong to another user or, on macOS, that
+    // they are zombies.
     groups.retain(|id| Pid::from_raw(id).is_some_and(|group| test_kill_process_group(group) != Err(Errno::SRCH)));
     groups
 }
@@ -61,7 +63,8 @@ pub(crate) fn adopt_orphans() -> io::Result<()> {
 
 pub(crate) fn track(group: Pid) {
     groups().insert(group.as_raw_pid(), getsid(None).map_or(0, unistd::Pid::as_raw));
-    // A group that ends has to be forgotten before the kernel reuses its ID.
+    // A group that has ended must be forgotten before the kernel reuses its ID. Each call of `groups` does that, so
+    // call it periodically.
     let _ = thread::Builder::new().spawn(|| {
         loop {
             thread::park_timeout(FORGET_INTERVAL);
@@ -82,7 +85,8 @@ pub(crate) fn group_exists_below(_watchdog: Pid, group: Pid) -> bool {
     group_exists(group)
 }
 
-/// Reads only the IDs. The parent of another process is 0 if `ps` fails.
+/// Reads only the IDs of a process and of its parent, group and session. For any process but this one, the parent's ID
+/// comes from `ps`, and is 0 if `ps` fails.
 pub(crate) fn read_process(id: i32) -> io::Result<Option<Process>> {
     let pid = Some(unistd::Pid::from_raw(id));
     if id < 1 {
@@ -97,7 +101,7 @@ pub(crate) fn read_process(id: i32) -> io::Result<Option<Process>> {
     Ok(Some(Process { id, parent, group: group.as_raw(), session: session.as_raw(), ..Process::default() }))
 }
 
-/// Returns the command's processes as children of `root`, as if that had adopted them.
+/// Returns the command's processes, each represented as a child of `root`, as if `root` had adopted them.
 pub(crate) fn candidates(root: Pid) -> io::Result<Vec<Process>> {
     let listing = ps::list().ok();
     let session_of = |id: i32| getsid(Some(unistd::Pid::from_raw(id))).ok().map(unistd::Pid::as_raw);
@@ -109,12 +113,13 @@ pub(crate) fn candidates(root: Pid) -> io::Result<Vec<Process>> {
 pub(crate) fn signal_process(process: &Process, signal: Signal) -> bool {
     let Some(id) = Pid::from_raw(process.id.abs()) else { return false };
     if process.id > 0 {
-        // A process that has been given the same ID since the listing is in another group.
+        // Check the group first: if the ID has been reused since the listing, the new process is in another group.
         let group = getpgid(Some(unistd::Pid::from_raw(process.id)));
         return group.is_ok_and(|group| group.as_raw() == process.group) && kill_process(id, signal).is_ok();
     }
     let is_sent = group_exists(id) && kill_process_group(id, signal).is_ok();
-    // On macOS a fork can evade the signal, so it is repeated until it fails for lack of a live member.
+    // On macOS, a process that is being forked can miss the signal. So the group is marked as killed only when sending
+    // fails because no live member is left. Until then, the caller repeats the signal.
     let must_repeat = is_sent && cfg!(target_os = "macos");
     if signal == Signal::KILL && !must_repeat {
         groups().mark_killed(id.as_raw_pid());

@@ -17,18 +17,19 @@ pub(super) fn list() -> io::Result<Vec<Process>> {
 }
 
 fn parse(output: &str) -> Vec<Process> {
-    // On macOS, a line break in a program's name starts a new line. A name is too short to resemble a whole one.
+    // On macOS, a line break in a program's name starts a new line of output. A name has at most 16 bytes, so skipping
+    // lines that short prevents a part of a name from being parsed as a process.
     output.lines().filter(|line| line.len() > 16).filter_map(parse_line).collect()
 }
 
 fn parse_line(line: &str) -> Option<Process> {
     let mut words = line.split_ascii_whitespace();
-    let mut id = || words.next()?.parse::<i32>().ok().filter(|id| *id >= 0);
+    let mut next_id = || words.next()?.parse::<i32>().ok().filter(|id| *id >= 0);
     Some(Process {
-        id: id()?,
-        parent: id()?,
-        group: id()?,
-        // With `l`, only the main thread has exited.
+        id: next_id()?,
+        parent: next_id()?,
+        group: next_id()?,
+        // The flag `l` marks a multithreaded process. If that is in state `Z`, only its main thread has exited.
         is_zombie: words.next().map(|state| state.starts_with('Z') && !state.contains('l'))?,
         program: Vec::from_iter(words).join(" "),
         ..Process::default()

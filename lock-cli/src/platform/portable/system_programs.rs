@@ -13,7 +13,7 @@ use crate::process::SignalMask;
 /// Returns the output of `program`, which is killed if it writes nothing for `timeout`.
 pub(super) fn output(program: &str, arguments: &[&str], timeout: Option<Duration>) -> io::Result<String> {
     let (mut reader, writer) = UnixStream::pair()?;
-    // macOS refuses this once the other end is closed.
+    // Set the timeout before starting the program, since macOS refuses the call once the other end is closed.
     reader.set_read_timeout(timeout)?;
     let mut child = Command::new(program)
         .args(arguments)
@@ -24,19 +24,22 @@ pub(super) fn output(program: &str, arguments: &[&str], timeout: Option<Duration
         .spawn()?;
     let mut output = Vec::new();
     if let Err(error) = reader.read_to_end(&mut output) {
-        // It may hang in the kernel, so this does not wait for it.
+        // Do not wait for the killed program, since it may be stuck in the kernel.
         let _ = child.kill();
         return Err(if error.kind() == io::ErrorKind::WouldBlock { io::ErrorKind::TimedOut.into() } else { error });
     }
-    // Another thread may have reaped it already.
+    // Ignore an error from `wait`, since another thread may have reaped the child already.
     match child.wait() {
         Ok(status) if !status.success() => Err(io::Error::other(status.to_string())),
         _ => Ok(String::from_utf8_lossy(&output).into_owned()),
     }
 }
 
-/// Bash inherits the ignored signals and cannot trap them, so it sends itself each one that lockctl handles. `/bin/sh`
-/// may be zsh, which can.
+/// Finds out which of the signals that lockctl handles are ignored in this process.
+///
+/// Bash inherits the ignored signals, and cannot trap them. So a Bash script sets a trap for each signal and sends that
+/// signal to itself. If the trap does not run, the signal is ignored. `/bin/sh` would not work, because it may be zsh,
+/// which can trap an ignored signal.
 pub(crate) fn ignored_signals() -> io::Result<SignalMask> {
     const SIGNALS: [(Signal, &str); 8] = [
         (Signal::HUP, "HUP"),
@@ -49,7 +52,8 @@ pub(crate) fn ignored_signals() -> io::Result<SignalMask> {
         (Signal::CONT, "CONT"),
     ];
     let script = SIGNALS.map(|(_, name)| format!("trap 'echo {name}' {name}; kill -s {name} $$ || exit; ")).concat();
-    // The shell also inherits the blocked signals, which would then appear to be ignored.
+    // Unblock all signals while the shell runs. It would inherit the blocked ones, which would then appear to be
+    // ignored.
     let blocked = SigSet::empty().thread_swap_mask(SigmaskHow::SIG_SETMASK)?;
     let trapped = output("/bin/bash", &["--posix", "-c", &(script + ":")], None);
     blocked.thread_set_mask()?;

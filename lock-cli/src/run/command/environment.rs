@@ -30,7 +30,8 @@ pub(crate) fn variables(
 
 /// Returns the variables that describe the held locks.
 fn lock_variables(args: &RunArgs, held: &Held) -> Vec<(&'static str, Option<String>)> {
-    // A permit's guard is named after its slot, so it is not found by name. It is the only guard.
+    // A permit's guard is named after its slot, so the search by name fails for a semaphore. It then falls back to the
+    // first guard, which is the only one.
     let guard_of =
         |name: &str| held.guards().iter().find(|guard| guard.name().as_str() == name).unwrap_or(held.first());
     let main = guard_of(&args.name);

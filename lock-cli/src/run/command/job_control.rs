@@ -4,7 +4,7 @@ use std::future::pending;
 use lock_core::{Clock, LockGuard};
 use rustix::process::{Pid, Signal};
 
-use crate::exit::say;
+use crate::exit::log_message;
 use crate::run::terminal::{Terminal, is_shell_job};
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::ToWatchdog;
@@ -44,28 +44,31 @@ impl<'a> JobControl<'a> {
             return;
         }
 
-        // Ctrl-Z reaches the command if that is in the foreground. In a pipeline it reaches this process, which
-        // forwards it. Any other stop is aimed at the command alone.
+        // Decide whether the stop is meant for the whole shell job. If the command is in the foreground, Ctrl-Z reaches
+        // it directly. In a pipeline, Ctrl-Z reaches this process, which forwards it. Any other stop is aimed at the
+        // command alone.
         let was_foreground = self.reclaim_terminal();
         let stops_whole_job = was_foreground || self.stop_was_sent;
         self.stop_was_sent = false;
         let was_suspended = stops_whole_job && self.suspend(guard);
-        // Only SIGSTOP leaves the command stopped: without a shell, nothing would continue it after Ctrl-Z.
+        // After SIGSTOP, the command stays stopped, unless the shell has just resumed the whole job. After any other
+        // signal it is continued below, because without a shell nothing else would continue it after Ctrl-Z.
         if signal == Signal::STOP && !was_suspended {
             return;
         }
 
         let uses_terminal = self.terminal.was_given() || signal != Signal::TSTP;
-        // If the command stopped for the terminal, our SIGTSTP may still be queued in the watchdog, and must not arrive
-        // after a hand-over. The command requests the terminal again.
+        // If the command was stopped for accessing the terminal, do not hand the terminal over yet. The SIGTSTP that
+        // this process forwarded may still be queued in the watchdog, and must not arrive after a hand-over. Once
+        // continued, the command accesses the terminal again, which triggers the hand-over.
         self.wants_terminal = uses_terminal && !is_terminal_access;
         watchdog.send(ToWatchdog::Signal(Signal::CONT));
     }
 
-    /// Handles a command that was stopped for reading from the terminal, or writing to it, in the background.
+    /// Handles a command that was stopped because it read from or wrote to the terminal while in the background.
     fn on_terminal_access(&mut self, watchdog: &mut Watchdog) {
         if self.group.is_some_and(|group| self.terminal.is_foreground(group)) {
-            // The report raced with the hand-over, so there is nothing to wait for.
+            // The command has received the terminal since it was stopped, so it only needs to be continued.
             watchdog.send(ToWatchdog::Signal(Signal::CONT));
         } else {
             self.wants_terminal = true;
@@ -73,7 +76,10 @@ impl<'a> JobControl<'a> {
         }
     }
 
-    /// Reclaims the terminal, so that Ctrl-C reaches this process. A leftover process that needs it requests it.
+    /// Handles the report that the command has exited and left processes behind.
+    ///
+    /// Reclaims the terminal, so that Ctrl-C reaches this process. If a leftover process accesses the terminal later,
+    /// it is stopped, and then gets the terminal back.
     pub(super) fn on_lingering(&mut self) {
         if !self.awaits_terminal {
             self.wants_terminal = false;
@@ -85,7 +91,9 @@ impl<'a> JobControl<'a> {
     pub(super) fn on_signal(&mut self, signal: Signal, watchdog: &mut Watchdog, guard: &LockGuard) {
         if signal == Signal::TSTP {
             if self.awaits_terminal {
-                // The command is stopped already, and giving it the terminal would undo a second stop.
+                // The command is already stopped, waiting for the terminal. Forwarding the signal would be useless,
+                // since the hand-over continues the command and would undo that second stop. So only suspend this
+                // process.
                 self.suspend(guard);
                 return;
             }
@@ -94,7 +102,8 @@ impl<'a> JobControl<'a> {
         watchdog.send(ToWatchdog::Signal(signal));
     }
 
-    /// Gives the terminal to the command once this process has it. Stays pending if no hand-over is due. Cancel safe.
+    /// Waits until this process is in the foreground, and then gives the terminal to the command. Stays pending if no
+    /// hand-over is due. Cancel safe.
     pub(super) async fn hand_over_terminal(&mut self) {
         let Some(group) = self.group else { return pending().await };
         // A hand-over continues the command, which would undo a stop that is in flight.
@@ -106,7 +115,8 @@ impl<'a> JobControl<'a> {
         self.awaits_terminal = false;
     }
 
-    /// Moves this process back to the foreground if the command is there, and returns whether it was.
+    /// If the command is in the foreground, puts this process there instead. Returns whether the command was in the
+    /// foreground.
     pub(super) fn reclaim_terminal(&self) -> bool {
         self.group.is_some_and(|group| self.terminal.reclaim_from(group))
     }
@@ -127,7 +137,7 @@ impl<'a> JobControl<'a> {
 fn report_suspension(guard: &LockGuard) {
     let lease = guard.lease();
     let remaining = Termination::before(lease.deadline(), lease.ttl()).term_at().since(Clock::system().now());
-    say(format_args!(
+    log_message(format_args!(
         "suspended: lock {:?} stays held for {} s; the command will be terminated unless it is resumed by then",
         lease.name(),
         remaining.as_secs()

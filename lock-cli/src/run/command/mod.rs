@@ -12,7 +12,7 @@ use std::path::Path;
 use lock_core::internal::{quoted, show_path};
 use lock_core::{Error, LockName, LossReason};
 
-use crate::exit::{Failure, Status, say};
+use crate::exit::{Failure, Status, log_message};
 use crate::watchdog::messages::{Ended, FromWatchdog};
 
 /// How a command under a lock has ended.
@@ -55,14 +55,14 @@ impl CommandOutcome {
     /// Reports the processes that were terminated after the command itself had exited.
     pub(crate) fn report_terminated_leftovers(&self) {
         if let Some(leftovers) = &self.terminated_leftovers {
-            say(format_args!(
+            log_message(format_args!(
                 "terminated processes that the command left behind: {leftovers}; raise --linger to wait for them, or \
                  start them with setsid to keep them running without the lock"
             ));
         }
     }
 
-    /// Returns the reason to record if the run counts as a loss while its lease is still valid.
+    /// Returns the loss reason to record if lockctl treats the lock as lost although its lease is still valid.
     pub(crate) fn loss_reason(&self) -> LossReason {
         if self.cut_short { LossReason::Expired } else { LossReason::Abandoned }
     }
@@ -105,7 +105,8 @@ fn not_started(command: &[OsString], error: &io::Error) -> Failure {
     let path = Path::new(&command[0]);
     let text = path.to_string_lossy();
     let message = match text.split_once(' ') {
-        // Probably a shell command that was passed as one word.
+        // The name contains a space and is not a file, so it is probably a shell command line that was passed as one
+        // word.
         Some((program, arguments)) if !path.exists() => {
             // Its arguments may include a password, so they are shown only if they look harmless.
             let is_one_path = path.is_absolute() && !Path::new(program).is_file();
@@ -125,7 +126,7 @@ impl From<Ended> for Status {
     fn from(ended: Ended) -> Self {
         match ended {
             // The kernel keeps only the low eight bits.
-            Ended::Exited(status) => Self::wanted(status.to_le_bytes()[0]),
+            Ended::Exited(status) => Self::from_code(status.to_le_bytes()[0]),
             Ended::Killed(signal) => Self::of_signal(signal),
         }
     }
@@ -137,10 +138,10 @@ mod tests {
 
     #[test]
     fn a_command_gives_its_own_status() {
-        assert_eq!(Status::from(Ended::Exited(0)), Status::wanted(0));
-        assert_eq!(Status::from(Ended::Exited(255)), Status::wanted(255));
-        assert_eq!(Status::from(Ended::Killed(15)), Status::wanted(143));
-        assert_eq!(Status::from(Ended::Killed(34)), Status::wanted(162));
+        assert_eq!(Status::from(Ended::Exited(0)), Status::from_code(0));
+        assert_eq!(Status::from(Ended::Exited(255)), Status::from_code(255));
+        assert_eq!(Status::from(Ended::Killed(15)), Status::from_code(143));
+        assert_eq!(Status::from(Ended::Killed(34)), Status::from_code(162));
     }
 
     fn verdict(run: CommandOutcome) -> Status {

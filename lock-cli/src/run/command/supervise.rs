@@ -32,7 +32,8 @@ pub(crate) async fn supervise(
     let mut expiry = held.first_to_expire();
     let clock = Clock::system();
     let mut job_control = JobControl::new(terminal);
-    // Until now, SIGTSTP has simply stopped this process. A failure to catch it is harmless.
+    // Until now, SIGTSTP has stopped this process by its default action. From now on it is caught and forwarded to the
+    // command. A failure to catch it is harmless.
     let _ = signals.also_catch(Signal::TSTP);
     watchdog.start(job, Deadline { at: expiry.deadline, ttl: expiry.guard.ttl() }).await;
 
@@ -49,7 +50,8 @@ pub(crate) async fn supervise(
                 }
                 Some(FromWatchdog::CutShort) => {
                     outcome.cut_short = true;
-                    // Saved now, since an extension may still succeed while the command exits.
+                    // Save the error now, since an extension may still succeed while the command exits, and would clear
+                    // it.
                     outcome.last_failure = expiry.guard.last_failure();
                 }
                 Some(report) => outcome.record_report(report),
@@ -79,7 +81,8 @@ pub(crate) async fn supervise(
             outcome.record_report(report);
         }
     }
-    // If this process was stopped in the meantime, all events arrive together, and a loss takes precedence.
+    // Check for a loss once more, without waiting. If this process was stopped for a while, the loss and the command's
+    // exit arrive together, and the loss has to take precedence.
     tokio::select! {
         biased;
         (name, reason) = &mut loss, if outcome.lost.is_none() => outcome.record_loss(name, reason),
@@ -87,11 +90,17 @@ pub(crate) async fn supervise(
     }
 
     if outcome.ended.is_none() && outcome.not_started.is_none() {
-        // If the watchdog has exited by itself, it has not started a command, and has logged why on standard error.
+        // The watchdog has sent no final report. If it has exited by itself without reporting a group, it never started
+        // the command, and has logged the reason on standard error. Otherwise the command may still be running.
         outcome.has_no_watchdog = group.is_none() && watchdog.has_exited();
-        outcome.has_survivors = if outcome.has_no_watchdog { false } else { !watchdog.kill_with_command(group).await };
+        if outcome.has_no_watchdog {
+            outcome.has_survivors = false;
+        } else {
+            let is_gone = watchdog.kill_with_command(group).await;
+            outcome.has_survivors = !is_gone;
+        }
     } else {
-        // The watchdog has nothing more to report, and can exit while the lock is released.
+        // The watchdog has nothing more to report. Kill it now, so that it exits while the lock is being released.
         watchdog.start_kill();
     }
 
