@@ -41,7 +41,8 @@ impl RedisBackend {
             return Ok(vec![stored.holder(name.clone())]);
         }
         match self.router.on_server_of(name, async |server| server.holders(name).await).await {
-            // One shared lock must not fail a listing for a user that may only read exclusive ones.
+            // The user may be allowed to read only exclusive locks. One shared lock must not fail that user's whole
+            // listing, so the lock is reported without its readers.
             Err(error) if error.kind() == ErrorKind::Denied => {
                 Ok(vec![stored.holder(name.clone()).with_mode(Mode::Shared)])
             }
@@ -72,14 +73,15 @@ impl Backend for RedisBackend {
         capabilities.wakeup = notice;
         capabilities.loss = notice;
         capabilities.restart = Restart::Tokens;
-        // A lock delay does not stop an old primary that keeps serving.
+        // A lock delay alone does not make a failover safe: it does not stop an old primary that keeps serving.
         capabilities.is_failover_safe = config.replicas > 0;
         capabilities.allows_eviction = config.is_eviction_allowed;
         capabilities.can_list = !config.is_proxied;
         capabilities.can_force_release = true;
         capabilities.can_share = true;
         capabilities.has_watermarks = true;
-        // With an invalid delay, the maximum TTL is left as it is, so that requests report the delay and not their TTL.
+        // An invalid delay does not limit the TTL. Otherwise a request would fail with an error about its TTL, instead
+        // of the error about the delay.
         if let Some(delay) = config.lock_delay.filter(|delay| LOCK_DELAYS.contains(delay)) {
             capabilities.has_lock_delay = true;
             capabilities.ttl_max = delay;
@@ -122,7 +124,7 @@ impl Backend for RedisBackend {
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        // Only releases are published.
+        // The server publishes releases but not grants, so a free lock has no event to wait for.
         let Some(holder) = seen else { return pending().await };
         let (claim, what) = watch_for_release(name, holder);
         self.watch(&claim, what).await;
@@ -134,13 +136,13 @@ impl Backend for RedisBackend {
             return Ok(release);
         }
 
-        // The token may be that of a reader.
+        // No exclusive grant has the token, but a reader's grant might.
         let is_selected = |holder: &Holder| holder.mode == Mode::Shared && holder.token == only;
-        let holders = self.router.on_server_of(name, async |server| match server.inspect(name).await? {
+        let read_readers = self.router.on_server_of(name, async |server| match server.inspect(name).await? {
             Some(stored) if stored.value == SHARED => server.holders(name).await,
             _ => Ok(Vec::new()),
         });
-        match holders.await?.into_iter().find(is_selected) {
+        match read_readers.await?.into_iter().find(is_selected) {
             Some(reader) => self.router.force_release(name, GrantFilter::OfReader(reader.owner.parse()?)).await,
             None => Ok(Release::NotHeld),
         }
@@ -218,7 +220,7 @@ impl Backend for RedisBackend {
     }
 }
 
-/// Returns the condition for mutual exclusion.
+/// Returns the assumption under which this configuration guarantees mutual exclusion.
 fn assumption(config: &RedisConfig) -> &'static str {
     match config.endpoint {
         _ if config.is_proxied => {

@@ -19,10 +19,10 @@ static TAGS: Lazy<Vec<u32>> = Lazy::new(|| {
     tags.into_iter().flatten().collect()
 });
 
-/// The numbers up to this one cover all slots.
+/// The largest number in `TAGS`. Every slot is the hash of at least one number from 0 to this one.
 const LARGEST_TAG: u32 = 109_757;
 
-/// Returns the slot of the key `<prefix><name>`. `prefix` has either a hash tag or no `{`.
+/// Returns the slot of the key `<prefix><name>`. If `prefix` contains a `{`, it must contain a whole hash tag.
 pub(crate) fn slot_of(prefix: &str, name: &str) -> u16 {
     match hash_tag(prefix).or_else(|| hash_tag(name)) {
         Some(tag) => hash(&[tag]),
@@ -30,12 +30,13 @@ pub(crate) fn slot_of(prefix: &str, name: &str) -> u16 {
     }
 }
 
-/// Returns the text between the first `{` and the next `}`, unless it is empty. It alone determines a key's slot.
+/// Returns the key's hash tag: the text between the first `{` and the next `}`, unless that text is empty. If a key has
+/// a hash tag, the tag alone determines its slot.
 pub(crate) fn hash_tag(key: &str) -> Option<&str> {
     // Most keys are short and have no brace, so this is faster than `split_once`.
     let start = key.bytes().position(|byte| byte == b'{')?;
     let (tag, _) = key[start + 1..].split_once('}')?;
-    (!tag.is_empty()).then_some(tag)
+    if tag.is_empty() { None } else { Some(tag) }
 }
 
 /// Returns a hash tag that puts a key into `slot`.

@@ -8,14 +8,14 @@ use lock_core::{LockName, OwnerId};
 use crate::config::RedisConfig;
 use crate::hash_slot::{hash_tag, slot_of, tag_for};
 
-/// The lifetime of a tombstone. It far exceeds the two minutes for which the kernel may still deliver the data of a
-/// closed socket.
+/// The lifetime of a tombstone, which makes the server reject a late acquire request of a released claim. The kernel
+/// can still deliver such a request for two minutes after its socket was closed, and this lifetime is far longer.
 pub(crate) const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
 
 /// Builds the Redis key names for one prefix.
 ///
 /// A lock's key is `<prefix><name>`, which other Redis lock libraries can use too. All other keys have a tab after the
-/// prefix. A lock name cannot contain a tab, so the two never collide.
+/// prefix. A lock name cannot contain a tab, so a lock's key never collides with one of the other keys.
 #[derive(Clone, Debug)]
 pub struct Keys {
     prefix: String,
@@ -37,7 +37,8 @@ impl Keys {
         display_fn(move |f| write_all(f, [&self.prefix, name.as_str()]))
     }
 
-    /// Returns the key of the highest token that was issued under the prefix, or in a cluster, in the lock's slot.
+    /// Returns the key that stores the highest token issued so far. There is one such key for the prefix, or in a
+    /// cluster, one for each slot.
     pub(crate) fn highest_token<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
         self.auxiliary(name, "highest token", "")
     }
@@ -65,17 +66,18 @@ impl Keys {
         self.auxiliary(name, "readers ", name.as_str())
     }
 
-    /// Returns the key with which a writer outside the queue blocks new readers.
+    /// Returns the key of a lock's intent. A waiting writer that has no queue entry sets this key to block new readers.
     pub(crate) fn intent<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
         self.auxiliary(name, "writer ", name.as_str())
     }
 
-    /// Returns the key of the watermark with a lock's name.
+    /// Returns the key of the watermark called `name`.
     pub(crate) fn watermark<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
         self.auxiliary(name, "watermark ", name.as_str())
     }
 
-    /// Returns the key of the lock delay's marker. In a cluster, it is in the locks' slot only if the prefix has a tag.
+    /// Returns the key of the lock delay's marker. In a cluster, this key is in the same slot as the locks only if the
+    /// prefix has a hash tag.
     pub(crate) fn delay_marker(&self) -> impl Display + Sync + '_ {
         display_fn(move |f| write_all(f, [&self.prefix, "\tdelay"]))
     }
@@ -85,11 +87,14 @@ impl Keys {
         display_fn(move |f| write_all(f, [&self.prefix, "\tdelay values"]))
     }
 
-    /// Returns the slot by which locks are grouped into batches, because a script can use the keys of only one slot.
-    /// Returns `None` if other locks are unlikely to be in this lock's slot.
+    /// Returns the slot that selects this lock's batch. Locks are batched by slot, because a script can use the keys of
+    /// only one slot.
+    ///
+    /// Returns `None` if batching is pointless, because other locks are unlikely to be in this lock's slot.
     pub(crate) fn batch_slot(&self, name: &LockName) -> Option<u16> {
         if !self.needs_tag {
-            // One script can use all locks, so any constant will do.
+            // Outside a cluster, or with a hash tag in the prefix, one script can use all locks. So any constant will
+            // do.
             Some(0)
         } else if hash_tag(name.as_str()).is_some() {
             Some(slot_of(&self.prefix, name.as_str()))
@@ -132,16 +137,16 @@ impl Keys {
         self.pattern("\t") + "watermark *"
     }
 
-    /// Returns the name of the watermark with this key, if it is one.
+    /// Returns the name of the watermark that is stored under `key`, or `None` if `key` is not a watermark's key.
     pub(crate) fn watermark_name(&self, key: &[u8]) -> Option<LockName> {
         let key = std::str::from_utf8(key).ok()?;
         let (_, name) = key.strip_prefix(&self.prefix)?.split_once("watermark ")?;
         let name = LockName::new(name).ok()?;
         let expected = self.watermark(&name).to_string();
-        (key == expected).then_some(name)
+        if key == expected { Some(name) } else { None }
     }
 
-    /// Returns the name of the lock with this key, if it is one.
+    /// Returns the name of the lock that is stored under `key`, or `None` if `key` is not a lock's key.
     pub(crate) fn name(&self, key: &[u8]) -> Option<LockName> {
         let name = std::str::from_utf8(key).ok()?.strip_prefix(&self.prefix)?;
         LockName::new(name).ok()

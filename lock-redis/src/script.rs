@@ -6,9 +6,9 @@ use redis::{Cmd, RedisWrite};
 
 /// A Lua script, which the server runs atomically.
 ///
-/// The client sends the script's hash with `EVALSHA`, and falls back to `EVAL` if the server has not cached it. The
-/// fallback adds one round trip and needs only the ACL permission to run scripts. `redis::Script` would add two, and
-/// would also need `SCRIPT LOAD`.
+/// The client sends the script's hash with `EVALSHA`, and falls back to `EVAL` if the server has not cached the script.
+/// The fallback adds one round trip and needs only the ACL permission to run scripts. The fallback of `redis::Script`
+/// would add two round trips, and would also need the permission for `SCRIPT LOAD`.
 #[derive(Debug)]
 pub struct Script {
     code: &'static str,
@@ -21,11 +21,13 @@ pub struct Script {
 #[doc(hidden)]
 pub const PRIMARY_LUA: &str = include_str!("require_primary.lua");
 
-/// The start of a force-release that keeps an application's data, for the scripts of Redlock.
+/// Lua code that Redlock puts at the start of a force-release script. It fails the script if the lock's key might hold
+/// an application's data.
 #[doc(hidden)]
 pub const KEEP_DATA_LUA: &str = include_str!("keep_data.lua");
 
-/// Returns a lazily created script that consists of these files. A constructor other than `new` can precede them.
+/// Returns a lazily created script that concatenates the given files. To use a constructor other than `Script::new`,
+/// name it before the files, as in `script!(eager: "a.lua")`.
 macro_rules! script {
     ($($file:literal),+) => { script!(new: $($file),+) };
     ($new:ident: $($file:literal),+) => {
@@ -40,8 +42,10 @@ pub type Word<'a> = &'a (dyn fmt::Display + Sync);
 /// The usual maximum size of one claim in a command, without long names and labels.
 const BYTES_PER_CLAIM: usize = 512;
 
-/// The usual maximum number of words in a command, for each claim and in addition to those.
+/// The usual maximum number of words that each claim adds to a command.
 const WORDS_PER_CLAIM: usize = 6;
+
+/// The usual maximum number of words in a command that belong to no single claim.
 const COMMON_WORDS: usize = 8;
 
 /// How a command specifies its script.
@@ -59,8 +63,9 @@ impl Script {
         Self { code, hash: redis::Script::new(code).get_hash().to_owned(), is_eager: false, runs_on_replica: false }
     }
 
-    /// Like [`new`](Self::new), but each connection sends the code until it has run once. The script then also takes
-    /// effect if the client exits before the response, and cannot resend it.
+    /// Like [`new`](Self::new), but each connection sends the code instead of the hash until the script has run once on
+    /// that connection. So the script takes effect even if the client exits before the response. Such a client could
+    /// not resend the code if the server did not know the hash.
     #[doc(hidden)]
     pub fn eager(code: &'static str) -> Self {
         Self { is_eager: true, ..Self::new(code) }

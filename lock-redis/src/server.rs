@@ -1,4 +1,4 @@
-//! The operations on one server, for the topologies and for Redlock. The other modules implement them.
+//! The operations on one server, which the topologies and Redlock call. They delegate to the other modules.
 use std::fmt;
 use std::sync::Arc;
 
@@ -68,7 +68,7 @@ impl Server {
         self.connector.close();
     }
 
-    /// Connects, to acquire, extend or release a lock.
+    /// Returns a handle for acquiring, extending and releasing locks, connecting first if necessary.
     pub(crate) async fn requests(&self) -> Result<Requests<'_>> {
         Ok(self.protocol.on(self.connector.get().await?))
     }
@@ -78,7 +78,7 @@ impl Server {
     /// Also returns if the connection is lost. Never returns if the client cannot connect or subscribe.
     pub async fn watch(&self, claim: &Claim, what: Watching) {
         if self.try_watch(claim, what).await.is_err() {
-            // The core then polls.
+            // Without a notification, lock-core falls back to polling.
             std::future::pending().await
         }
     }

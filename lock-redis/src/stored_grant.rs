@@ -90,7 +90,8 @@ pub(crate) fn has_owner(value: &[u8], owner: OwnerId) -> bool {
     value.strip_prefix(owner.to_string().as_bytes()).is_some_and(|rest| rest.starts_with(b" "))
 }
 
-/// Converts the result of `PTTL`, which is negative without an expiry.
+/// Converts the result of `PTTL` to a duration. Returns `None` for a negative result, which a key without an expiry
+/// has.
 pub(crate) fn remaining(millis: i64) -> Option<Duration> {
     u64::try_from(millis).ok().map(Duration::from_millis)
 }

@@ -1,7 +1,8 @@
 //! Lets a closure for `catch_unwind` capture the public types.
 //!
-//! tokio's cells and locks hide these auto traits. The types are shared between tasks that can be dropped at any await
-//! point, so no caller can leave them in an inconsistent state.
+//! The types do not get these auto traits, because they contain tokio's cells and locks. Implementing the traits by
+//! hand is correct: the types are built to be shared between tasks that can be dropped at any await point, so no caller
+//! can leave them in an inconsistent state.
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use crate::backend::RedisBackend;

@@ -1,6 +1,7 @@
 //! Waits for a release, a waiter's turn or the loss of a grant, with Pub/Sub.
 //!
-//! Each held lock has a watch. So whatever a holder does not need while it waits is boxed, to keep its future small.
+//! Each held lock has a watch, so the future of a watch must be small. Every step that a holder does not need while it
+//! waits is therefore boxed.
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,10 +23,11 @@ use crate::stored_grant::has_owner;
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
-/// Runs `watch`, and returns when it succeeds. A holder's watch is retried during an outage. After any other failure,
-/// this never returns.
+/// Runs `watch`, and returns when it succeeds. If a holder's watch fails because of an outage, it is retried. After any
+/// other failure, this function never returns.
 ///
-/// The core restarts a waiter's watch itself. It restarts a holder's only if the outage has also affected an extension.
+/// Only a holder needs the retry. lock-core restarts a waiter's watch itself, but it restarts a holder's watch only if
+/// the outage has also affected an extension.
 pub(crate) async fn retry<F: Future<Output = Result<()>>>(what: Watching, watch: impl Fn() -> F) {
     let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     while let Err(kind) = watch().await.map_err(|error| error.kind()) {
@@ -44,11 +46,12 @@ pub(crate) async fn wait(connector: &Connector, queues: &Queues, claim: &Claim, 
     }
 }
 
+/// Waits until a queued claim should request the lock again. To "call" a waiter is to notify it on its own channel.
 async fn watch_queued(connector: &Connector, queues: &Queues, claim: &Claim, position: Position) -> Result<()> {
     tokio::select! {
         biased;
         result = watch_turn(connector, queues, claim, position) => result,
-        // If this fails, the claim is still called by a holder that uses the queue.
+        // An error of `watch_lock` is ignored, because a holder that uses the queue still calls the claim.
         Ok(()) = watch_lock(connector, queues, claim, Watching::Turn), if position.watches_lock => Ok(()),
     }
 }
@@ -57,14 +60,15 @@ async fn watch_queued(connector: &Connector, queues: &Queues, claim: &Claim, pos
 async fn watch_turn(connector: &Connector, queues: &Queues, claim: &Claim, position: Position) -> Result<()> {
     let connection = connector.get().await?;
     let channels = queues.channels(&connection, &claim.name);
-    // Without the subscriptions, a message may have been missed.
+    // If the channels are not subscribed, the claim might have missed a message. So the wait ends immediately.
     if channels.received(&connection).is_none() {
         return Ok(());
     }
     let Ok(WaiterSubscriptions { mut own, alarm }) = channels.subscribe(&connection).await else { return Ok(()) };
     let called = async {
         own.until(|received| received.total != position.received.own).await;
-        // A call ends the wait immediately. After `standby`, the waiter that is ahead first gets its turn.
+        // If the message was a call, this wait ends immediately. If it was `standby`, the waiter ahead of this one has
+        // been called, and this one waits for up to one turn before it checks the lock.
         let _ = timeout(TURN, own.until(|received| received.immediate != position.received.calls)).await;
     };
     tokio::select! {
@@ -73,6 +77,7 @@ async fn watch_turn(connector: &Connector, queues: &Queues, claim: &Claim, posit
     }
 }
 
+/// Waits on the lock's own channel, on which its releases are published, until `what` may have occurred.
 async fn watch_lock(connector: &Connector, queues: &Queues, claim: &Claim, what: Watching) -> Result<()> {
     let connection = connector.get().await?;
     let key = connection.keys.lock(&claim.name).to_string();
@@ -83,16 +88,18 @@ async fn watch_lock(connector: &Connector, queues: &Queues, claim: &Claim, what:
         Err(error) => return Err(error),
     };
     loop {
-        // Messages from before the subscription are lost, so the key is read.
+        // Messages from before the subscription are lost, so the key is read to check whether the event has already
+        // occurred.
         let is_due = match Box::pin(has_occurred(queues, &connection, claim, what)).await {
             Err(error) if is_redirect(&error) && connection.config().role().is_in_cluster() => return Err(error),
-            // If the key cannot be read, a message may still arrive.
+            // If the key cannot be read, keep waiting, because a message can still arrive.
             result => result.unwrap_or(false),
         };
         if is_due {
             return Ok(());
         }
-        // Any message wakes a waiter, whereas a holder reads the key again. Without a connection, none can arrive.
+        // Any message ends a waiter's watch, whereas a holder reads the key again. A lost connection ends both kinds of
+        // watch, because no more messages can arrive.
         let is_connected = subscription.message().await;
         if !is_connected || what == Watching::Turn {
             return Ok(());
@@ -108,7 +115,7 @@ async fn has_occurred(queues: &Queues, connection: &Arc<Connection>, claim: &Cla
     match connection.send(redis::cmd("GET").arg(key), STALL_TIMEOUT).await? {
         // The lock is free.
         Value::Nil => Ok(true),
-        // A waiter checks whether it has missed its own grant.
+        // A waiter checks whether it already holds the lock, through a grant whose response it has missed.
         Value::BulkString(value) if what == Watching::Turn => Ok(has_owner(&value, claim.owner)),
         // A holder checks whether it has lost its grant.
         Value::BulkString(value) => Ok(!has_owner(&value, claim.owner)),
@@ -131,18 +138,30 @@ pub fn watch_for_release(name: &LockName, holder: &Holder) -> (Claim, Watching) 
             claim.mode = holder.mode;
             (claim, Watching::Grant)
         }
-        // Another library holds the lock.
+        // Another library holds the lock, so there is no owner ID to watch. Wait for the release as a waiter does.
         _ => (claim, Watching::Turn),
     }
 }
 
-/// Returns when the alarm was neither postponed nor cancelled in time, or the connection has ended.
+/// Returns when the queue's alarm goes off, or the connection has ended.
+///
+/// The alarm makes all waiters check the lock, in case the first two are unresponsive. A `standby` message sets or
+/// postpones the alarm, and any other message cancels it.
 async fn watch_alarm(mut alarm: Subscription, position: Position) {
     let mut seen = position.received.alarm;
     let mut is_set = position.has_alarm;
     loop {
         let message = alarm.until(|received| received.total != seen);
-        let received = if is_set { timeout(ALARM, message).await.ok().flatten() } else { message.await };
+        let received = if is_set {
+            match timeout(ALARM, message).await {
+                Ok(received) => received,
+                // The alarm has gone off.
+                Err(_) => return,
+            }
+        } else {
+            message.await
+        };
+        // `None` means that the connection has ended.
         let Some(received) = received else { return };
         seen = received.total;
         is_set = received.ends_with_standby;

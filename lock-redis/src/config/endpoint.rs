@@ -15,7 +15,8 @@ pub(crate) enum Endpoint {
         tls: Option<Tls>,
         role: Role,
     },
-    /// A socket cannot use `tls`. The setting is kept so that it is rejected, and not ignored.
+    /// A Unix socket cannot use TLS. `tls` is stored anyway, so that the setting causes an error instead of being
+    /// ignored.
     Unix {
         path: PathBuf,
         tls: Option<Tls>,
@@ -30,15 +31,17 @@ pub(crate) enum Endpoint {
 /// What a server is expected to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
+    /// A server that the configuration addresses directly, so no particular role is expected.
     Any,
     /// The primary that the sentinels have named.
     Primary,
-    /// One of its replicas, which only the preflight connects to.
+    /// A replica of that primary. Only the preflight connects to it.
     Replica,
     Sentinel,
     /// A node of a cluster.
     Node,
-    /// A node of a cluster that is importing a slot. It serves that slot only directly after `ASKING`.
+    /// A node of a cluster that is importing a slot. It serves a command for that slot only if `ASKING` immediately
+    /// precedes the command.
     Importer,
 }
 

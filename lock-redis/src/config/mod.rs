@@ -21,17 +21,19 @@ pub(crate) const REDLOCK_NEEDS_SERVERS: &str = "Redlock cannot use a proxy, beca
 
 const TLS_NEEDS_TCP: &str = "TLS cannot be used with a Unix socket; connect to a host and a port, or remove with_tls";
 
-/// The valid lock delays, which are the valid TTLs.
+/// The range of valid lock delays. It is the same as the range of valid TTLs.
 pub(crate) const LOCK_DELAYS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(24 * 60 * 60);
 
-/// Configuration for Redis or Valkey: a server's address, its sentinels or a cluster's seeds, and the protocol, TLS,
-/// credentials, database, key prefix, replicas and lock delay.
+/// Configuration for Redis or Valkey.
+///
+/// It specifies where to connect: to one server, through sentinels, or to the seeds of a cluster. It also holds the
+/// settings for the protocol, TLS, credentials, database, key prefix, replicas and lock delay.
 ///
 /// See `docs/redis.md` for the URL options and the required ACL permissions.
 #[derive(Clone, Debug)]
 pub struct RedisConfig {
     pub(crate) endpoint: Endpoint,
-    /// Masked, since redis-cli reads the user of `redis://word@host` as a password.
+    /// The user is masked because it might be a password: redis-cli reads `word` in `redis://word@host` as a password.
     pub(crate) user: Option<Secret>,
     pub(crate) password: Option<Password>,
     pub(crate) database: u32,
@@ -121,7 +123,7 @@ impl RedisConfig {
         matches!(self.endpoint, Endpoint::Unix { tls: Some(_), .. })
     }
 
-    /// Returns why the settings cannot be combined, if they cannot.
+    /// Returns the reason why the settings cannot be combined, or `None` if they can.
     pub(crate) fn conflict(&self) -> Option<&'static str> {
         let is_cluster = matches!(self.endpoint, Endpoint::Cluster { .. }) || self.role().is_in_cluster();
         let is_direct = matches!(self.endpoint, Endpoint::Unix { .. } | Endpoint::Tcp { role: Role::Any, .. });
@@ -162,7 +164,7 @@ impl RedisConfig {
         format!("use {scheme}://{host} with the same credentials and options{database}")
     }
 
-    /// Returns why Redlock cannot use this configuration, if it cannot.
+    /// Returns the reason why Redlock cannot use this configuration, or `None` if it can.
     #[doc(hidden)]
     pub fn redlock_conflict(&self) -> Option<&'static str> {
         if self.is_proxied {
@@ -298,7 +300,8 @@ impl RedisConfig {
     /// Sets whether a force-release with an empty prefix deletes a key that has no expiry and is not in this crate's
     /// format. URL option: `delete_foreign`.
     ///
-    /// By default it fails with [`Denied`](lock_core::ErrorKind::Denied), since that may be an application's data.
+    /// By default, such a force-release fails with [`Denied`](lock_core::ErrorKind::Denied), since the key might hold
+    /// an application's data.
     #[must_use]
     pub fn with_delete_foreign(mut self, deletes_foreign: bool) -> Self {
         self.deletes_foreign = deletes_foreign;
@@ -307,7 +310,7 @@ impl RedisConfig {
 
     /// Sets how many replicas must confirm each grant and extension. URL option: `replicas`.
     ///
-    /// The default is 0. With fewer confirmations, the operation fails with
+    /// The default is 0. If fewer than `replicas` replicas confirm an operation, it fails with
     /// [`Unavailable`](lock_core::ErrorKind::Unavailable). A lock survives a failover if the promoted replica has
     /// confirmed it. Redlock does not accept this setting.
     #[must_use]
@@ -327,14 +330,14 @@ impl RedisConfig {
 
     /// Prevents a second holder after a restart, a flush or a failover. URL option: `lock_delay`.
     ///
-    /// After the server may have lost locks, and on first use, every acquire fails with
-    /// [`Unavailable`](lock_core::ErrorKind::Unavailable) for `delay`. That is also the maximum TTL, so each lost lease
-    /// expires meanwhile. Holders whose locks survived keep them. All clients need the same delay. See
-    /// `docs/redis-lock-delay.md` for what it does not cover.
+    /// On first use, and whenever the server might have lost locks, every acquire fails with
+    /// [`Unavailable`](lock_core::ErrorKind::Unavailable) until `delay` has passed. `delay` is also the maximum TTL, so
+    /// each lost lease expires before the server grants locks again. Holders whose locks survived keep them. All
+    /// clients need the same delay. See `docs/redis-lock-delay.md` for the failures that the delay does not cover.
     ///
     /// By default there is no delay. Every operation fails with [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig)
-    /// if `delay` is not between 100 ms and 24 h, with a proxy, and in a cluster unless the prefix has a hash tag.
-    /// Redlock does not accept this setting.
+    /// if `delay` is not between 100 ms and 24 h, if the server is a proxy, or if a cluster is used with a prefix that
+    /// has no hash tag. Redlock does not accept this setting.
     #[must_use]
     pub fn with_lock_delay(mut self, delay: Duration) -> Self {
         self.lock_delay = Some(delay);

@@ -66,11 +66,11 @@ impl RedisConfig {
         // Each host replaces this endpoint with its own.
         let placeholder = Endpoint::Unix { path: PathBuf::new(), tls: None };
         let common = Self::at(placeholder).with_database(database).with_options(settings)?;
-        let at = |host: &Host| {
+        let config_for = |host: &Host| {
             let server = (host.name(), host.port().unwrap_or(Self::DEFAULT_PORT)).into();
             Self { endpoint: Endpoint::Tcp { server, tls: tls.clone(), role: Role::Any }, ..common.clone() }
         };
-        Ok(settings.hosts().iter().map(at).collect())
+        Ok(settings.hosts().iter().map(config_for).collect())
     }
 
     /// Reads the options that do not depend on the kind of address.
@@ -89,7 +89,7 @@ impl RedisConfig {
         };
         self.deletes_foreign = settings.flag("delete_foreign")?.unwrap_or(false);
         self.is_proxied = settings.flag("proxy")?.unwrap_or(false);
-        // Other clients write the bare number.
+        // The bare numbers are accepted because other Redis clients use them in their URLs.
         self.is_resp2 = match settings.text("protocol").map(str::to_ascii_lowercase).as_deref() {
             Some("resp3" | "3") if self.is_proxied => {
                 return Err(settings.invalid("proxy=true uses RESP2; remove the option protocol"));
@@ -156,11 +156,11 @@ fn via_sentinel(settings: &mut Settings<'_>, has_tls: bool) -> Result<RedisConfi
 
     let addresses = settings.servers(SentinelConfig::DEFAULT_PORT)?;
     let path = settings.path().trim_start_matches('/');
-    let (service, path) = path.split_once('/').unwrap_or((path, ""));
+    let (service, database_path) = path.split_once('/').unwrap_or((path, ""));
     if service.is_empty() {
         return Err(settings.invalid(format!("missing service name: expected a URL such as {EXAMPLE}")));
     }
-    let database = database(settings, path, &format!("{EXAMPLE}/0"))?;
+    let database = database(settings, database_path, &format!("{EXAMPLE}/0"))?;
     let mut sentinels = SentinelConfig::new(addresses, service);
     sentinels.tls = if has_tls { Some(tls(settings)?) } else { None };
     sentinels.user = settings.text("sentinel_username").filter(|user| !user.is_empty()).map(Secret::new);

@@ -10,7 +10,7 @@ use futures_util::TryFutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use lock_core::internal::{ConnectionLog, lock};
 use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls};
-use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsClient, TlsLoader};
+use lock_net::{Authenticator, Deadline, Login, RemoteHost, SharedTimeouts, Stream, TlsClient, TlsLoader};
 use redis::aio::PubSub;
 use tokio::time::timeout;
 
@@ -18,19 +18,21 @@ use crate::config::{Endpoint, RedisConfig, Role};
 use crate::connection::handshake::{Handshake, Wire};
 use crate::connection::info::Info;
 
-/// How long one address is tried before the next one is tried concurrently. This is longer than a server pauses when it
-/// forks, because the next address may by mistake lead to another server, with other locks.
+/// How long the client tries one address of a host before it also tries the next.
+///
+/// A misconfigured host name can lead to a second server with different locks. So the client must not move on just
+/// because the first server pauses to fork, and this delay is longer than such a pause.
 const ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 
-/// How long a new client waits at most for a majority of its sentinels or seeds, once one has responded. That one may
-/// be wrong, and nearer than the others.
+/// The longest time that a new client waits for a majority of its sentinels or seeds, counted from the first response.
+/// The first response alone is not trusted: it may come from a server that is nearer than the others, but wrong.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where an address came from that is not in the URL.
+/// The source of a server address that is not in the URL: the sentinels or the cluster.
 #[derive(Clone, Copy)]
 pub(crate) struct Announcer {
     pub(crate) name: &'static str,
-    /// How to make it announce another address.
+    /// Advice on the settings that change the announced address.
     pub(crate) settings: &'static str,
 }
 
@@ -97,12 +99,14 @@ impl Dialer {
         dialer
     }
 
-    /// Returns a dialer for one server of this deployment, which shares the timeouts and the accepted credentials.
+    /// Returns a dialer for one server of this deployment. The new dialer shares this dialer's timeouts and accepted
+    /// credentials.
     pub(crate) fn for_server(&self, server: Address, role: Role) -> Self {
         let endpoint = Endpoint::Tcp { server, tls: self.config.tls().cloned(), role };
         Self {
             timeouts: self.timeouts.clone(),
-            // A log reports each change of server as a failover, so only the primaries of a service share one.
+            // A log reports each change of server as a failover. So only the successive primaries of a Sentinel service
+            // share a log, and every other server gets its own.
             log: if role == Role::Primary { Arc::clone(&self.log) } else { Arc::default() },
             authenticator: self.authenticator.for_other_server(),
             tls: Arc::clone(&self.tls),
@@ -114,7 +118,8 @@ impl Dialer {
         MAJORITY_TIMEOUT.min(self.timeouts.request() / 2)
     }
 
-    /// Resolves if a failover replaces the server. Only a request that waits for a connection or is overdue polls this.
+    /// Resolves if a failover replaces the server. A request polls this future only while it waits for a connection, or
+    /// while its response is overdue.
     pub(crate) async fn replaced(&self) {
         match &self.failover_check {
             Some(check) => check().await,
@@ -125,19 +130,19 @@ impl Dialer {
     pub(crate) async fn dial(&self) -> Result<Wire> {
         let open = |login| self.open(login).map_err(|error| self.with_origin(error));
         let wire = self.authenticator.authenticate(&self.timeouts, open).await;
-        // No command about a lock was sent.
+        // No command about a lock has been sent yet, so the failure had no effect.
         wire.map_err(|error| error.without_effect().in_context(format_args!("connecting to {}", self.config.endpoint)))
     }
 
-    /// Adds to the error of an unreachable server who has announced its address.
+    /// If the server is unreachable and its address was announced, adds the announcer and its advice to `error`.
     fn with_origin(&self, error: Error) -> Error {
         let Some(Announcer { name, settings }) = self.announcer else { return error };
         if error.kind() != ErrorKind::Unavailable {
             return error;
         }
         let origin = format!("{name} announced this address; behind NAT or port mapping, {settings}");
-        // The cause is dropped, so that even a refused connection counts as transient: a failover may replace this
-        // server.
+        // A refused connection normally does not count as short-lived. Here it should, because a failover may replace
+        // this server. So the new error omits the original cause.
         Error::new(error.kind(), format!("{error}; {origin}"))
     }
 
@@ -159,7 +164,8 @@ impl Dialer {
         self.authenticator.authenticate(&self.timeouts, open_in_time).await
     }
 
-    /// Returns one address for each distinct primary that the host name leads to, if it has several addresses.
+    /// Returns one address for each distinct primary that the host name leads to. Returns an empty list unless the host
+    /// name has several addresses.
     pub(crate) async fn primaries(&self) -> Result<Vec<SocketAddr>> {
         let Target::Tcp(host, tls) = &self.target else { return Ok(Vec::new()) };
         let addresses = &host.resolve().await?;
@@ -192,21 +198,35 @@ impl Dialer {
         let deadline = self.timeouts.connect_deadline();
         let login = login.or_else(|| self.login_without_password());
         let login = login.as_ref();
-        let (host, tls) = match &self.target {
-            Target::Tcp(host, tls) => (host, &self.tls.load(tls.as_ref(), &host.address().host).await?),
-            Target::Unix(path) => {
-                let connect = async { self.handshake(login).wire(connect_unix(path).await?).await };
-                return deadline.run("the server", connect).await;
-            }
-            Target::Invalid(reason) => return Err(Error::new(ErrorKind::InvalidConfig, *reason)),
-        };
+        match &self.target {
+            Target::Tcp(host, tls) => self.open_tcp(host, tls.as_ref(), login, deadline).await,
+            Target::Unix(path) => self.open_unix(path, login, deadline).await,
+            Target::Invalid(reason) => Err(Error::new(ErrorKind::InvalidConfig, *reason)),
+        }
+    }
 
-        // A server that cannot grant locks is the last resort. It can still be inspected, and reports why it cannot.
+    async fn open_unix(&self, path: &Path, login: Option<&Login>, deadline: Deadline) -> Result<Wire> {
+        let connect = async { self.handshake(login).wire(connect_unix(path).await?).await };
+        deadline.run("the server", connect).await
+    }
+
+    /// Connects to one of the addresses of `host`, and prefers a server that can grant locks.
+    async fn open_tcp(
+        &self,
+        host: &RemoteHost,
+        tls_settings: Option<&Tls>,
+        login: Option<&Login>,
+        deadline: Deadline,
+    ) -> Result<Wire> {
+        let tls = &self.tls.load(tls_settings, &host.address().host).await?;
+
+        // A server that cannot grant locks is used only if no other address works. Such a server is better than none:
+        // the client can still inspect its locks, and its errors explain why it cannot grant any.
         let last_resort = &Mutex::new(None);
-        let attempt = |address, has_others| async move {
+        let attempt = |address, has_other_addresses| async move {
             let mut wire = self.connect(address, tls.as_ref(), login).await?;
             let cannot_grant = |info: Info| info.get("role") == Some("slave") || info.get("loading") == Some("1");
-            if has_others && !self.config.is_proxied && wire.info().await.is_some_and(cannot_grant) {
+            if has_other_addresses && !self.config.is_proxied && wire.info().await.is_some_and(cannot_grant) {
                 lock(last_resort).replace(wire);
                 return Err(Error::new(ErrorKind::Unavailable, "the server is a replica, or is loading its data"));
             }
@@ -226,8 +246,8 @@ impl Dialer {
         Ok(wire)
     }
 
-    /// Returns the configured user with an empty password. Without any password, the client crate would skip
-    /// authentication and ignore the user.
+    /// Returns the configured user with an empty password. If it were given no password at all, the `redis` crate would
+    /// skip authentication and ignore the user.
     fn login_without_password(&self) -> Option<Login> {
         let hint = match self.config.role() {
             Role::Sentinel => "sentinel_username was given without a password",

@@ -18,10 +18,11 @@ use crate::connection::pubsub::Channels;
 use crate::error::response::ErrorResponse;
 use crate::error::{classify_handshake, unexpected_cluster};
 
-/// How many commands may wait to be written. Any more would only wait elsewhere.
+/// How many commands the connection buffers before it writes them. Any further commands just wait outside the buffer,
+/// so a larger one would gain nothing.
 const PIPELINE_SIZE: usize = 1024;
 
-/// An authenticated connection, and the task that drives it until this is dropped.
+/// An authenticated connection, and the task that drives it. Dropping the `Wire` aborts the task.
 pub(crate) struct Wire {
     pub(crate) redis: MultiplexedConnection,
     /// Counts the requests in flight: each of them holds a clone.
@@ -51,7 +52,7 @@ pub(crate) struct Handshake<'a> {
     pub(crate) config: &'a RedisConfig,
     pub(crate) login: Option<&'a Login>,
     pub(crate) is_for_redlock: bool,
-    /// Reports a failure of TLS, which the client crate sees only as a closed connection.
+    /// Reports a failure of TLS, which the `redis` crate sees only as a closed connection.
     pub(crate) status: Option<&'a StreamStatus>,
 }
 
@@ -84,9 +85,10 @@ impl Handshake<'_> {
         PubSub::new(&self.connection_info(), stream).await.map_err(|error| self.explain(error))
     }
 
-    /// Sends one command, since a RESP2 handshake may be empty. The command detects a server that is unresponsive, is
-    /// full or needs a password. `INFO` also detects a proxy that would otherwise close the connection during a
-    /// request.
+    /// Checks a new RESP2 connection with one command, because a RESP2 handshake might not send any.
+    ///
+    /// The command detects a server that is unresponsive, has too many clients or needs a password. `INFO` also detects
+    /// a proxy that is not configured as one. Such a proxy would otherwise close the connection during a later request.
     async fn verify(self, wire: &mut Wire) -> Result<()> {
         let command: &[&str] = if self.config.is_proxied { &["PING"] } else { &["INFO", "server"] };
         match redis::Cmd::new().arg(command).exec_async(&mut wire.redis).await {
@@ -112,6 +114,7 @@ impl Handshake<'_> {
         info
     }
 
+    /// Converts an error of the handshake, masks any secret in it, and adds a hint about the likely cause.
     fn explain(self, error: RedisError) -> Error {
         if let Some(error) = self.transport_failure(&error) {
             // twemproxy closes the connection on a command that it does not forward.
@@ -126,7 +129,7 @@ impl Handshake<'_> {
             return error;
         }
         let secret = match self.login {
-            // A user without a password may be a misplaced password.
+            // If there is a user but no password, the user might be a misplaced password. So the user is masked.
             Some(Login { user: Some(user), password, .. }) if password.expose().is_empty() => user,
             Some(login) => &login.password,
             None => &Secret::new(""),
@@ -158,7 +161,8 @@ impl Handshake<'_> {
     fn lacks_resp3(self, error: &RedisError) -> bool {
         match ErrorResponse::parse(error) {
             None => error.kind() == redis::ErrorKind::RESP3NotSupported,
-            // Some versions of Envoy require AUTH before they look at HELLO and its credentials.
+            // Some versions of Envoy require AUTH before they look at HELLO and its credentials. So NOAUTH despite
+            // credentials means that HELLO is not supported.
             Some(response) if response.code == "NOAUTH" => self.login.is_some(),
             Some(response) => response.code == "NOPROTO" || response.is_unknown_command("hello"),
         }
@@ -177,7 +181,7 @@ impl Handshake<'_> {
         }
         if self.config.is_proxied {
             let has_user = self.login.is_some_and(|login| login.user.is_some());
-            return has_user.then_some("twemproxy accepts no user, so write redis://:password@host");
+            return if has_user { Some("twemproxy accepts no user, so write redis://:password@host") } else { None };
         }
         match self.config.role() {
             Role::Any => Some("for a proxy such as twemproxy or Envoy, add the option proxy=true"),
@@ -187,8 +191,8 @@ impl Handshake<'_> {
     }
 }
 
-/// Drives a connection. With several requests in flight, it lets the tasks that are ready run first, so that their
-/// requests share one write.
+/// Polls `driver`, which performs the connection's I/O. While several requests are in flight, this function yields
+/// before each poll. Other tasks that are ready then add their requests first, so that the requests share one write.
 async fn drive(driver: impl Future<Output = ()>, requests: Weak<()>, channels: Arc<Channels>) {
     let mut driver = pin!(driver);
     let mut has_yielded = false;
@@ -204,6 +208,6 @@ async fn drive(driver: impl Future<Output = ()>, requests: Weak<()>, channels: A
         driver.as_mut().poll(cx)
     })
     .await;
-    // With RESP2, nothing else reports a closed connection.
+    // The connection has closed. With RESP2, no push message reports that, so the channels are closed here.
     channels.close();
 }

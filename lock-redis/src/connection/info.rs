@@ -33,7 +33,7 @@ pub struct ServerRun {
     has_negative_uptime: bool,
 }
 
-/// By how much a server may overstate its uptime, since it counts whole seconds of its wall clock.
+/// The most by which a server can overstate its uptime, since it counts whole seconds of its wall clock.
 const ROUNDING: Duration = Duration::from_secs(1);
 
 impl ServerRun {
@@ -42,7 +42,8 @@ impl ServerRun {
         self.uptime + Clock::system().now().since(self.read_at)
     }
 
-    /// Returns whether the server's clock was set back past its start. The age then counts from the connect.
+    /// Returns whether the server's clock was set back to a time before the server started. If so, `age` counts from
+    /// the moment when this connection read the uptime.
     #[doc(hidden)]
     pub fn has_negative_uptime(&self) -> bool {
         self.has_negative_uptime

@@ -1,6 +1,7 @@
 //! Distinguishes a slow connection from a dead one.
 //!
-//! A connection is stalled while a response is overdue. It is dead if the server meanwhile responds on a new one.
+//! A connection is stalled while a response is overdue. It is dead if it stays stalled although the server responds on
+//! a new connection.
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -13,13 +14,14 @@ use crate::error::RequestError;
 /// How long a response may be overdue before the connection counts as stalled, unless the request sets a shorter time.
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long a connection is stalled before each check whether the server responds on a new one.
+/// While a connection is stalled, the wait before each attempt to reach the server on a new connection.
 const PROBE_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns how long a response may be overdue before the connection counts as stalled: a fifth of `ttl`, and at most
 /// 500 ms.
 ///
-/// The client sends another request after a quarter of the TTL, and that request must be able to use a new connection.
+/// If a request has no response after a quarter of the TTL, the client sends another one. The connection must count as
+/// stalled by then, so that the second request can use a new connection.
 pub fn stall_timeout_for(ttl: Duration) -> Duration {
     STALL_TIMEOUT.min(ttl / 5)
 }
@@ -45,7 +47,8 @@ impl Liveness {
         Self { timing: watch::Sender::new(timing), dead: OnceCell::new(), is_pinging: AtomicBool::new(false) }
     }
 
-    /// Returns when the response to a request is expected, or the time of the last response if that is later.
+    /// Returns the time at which the response to a request is expected: `sent` plus the last latency, or the time of
+    /// the last response if that is later.
     pub(super) fn expected(&self, sent: Instant) -> Instant {
         let timing = self.timing.borrow();
         timing.last_response.max(sent + timing.last_latency)
@@ -71,16 +74,17 @@ impl Liveness {
         let _ = self.timing.subscribe().wait_for(|timing| !timing.is_stalled).await;
     }
 
-    /// Returns when an overdue request has timed out, the connection is dead, or the server has been replaced.
+    /// Waits until an overdue request has timed out, the connection is dead, or the server has been replaced. Returns
+    /// the corresponding error.
     pub(super) async fn failure(
         &self,
         dialer: &Dialer,
         sent: Instant,
-        stall: Duration,
+        stall_timeout: Duration,
         limit: Duration,
     ) -> RequestError {
         tokio::select! {
-            result = timeout_at(sent + limit, self.wait_until_dead(dialer, sent, stall)) => match result {
+            result = timeout_at(sent + limit, self.wait_until_dead(dialer, sent, stall_timeout)) => match result {
                 Ok(()) => RequestError::Disconnected,
                 Err(_) => RequestError::Timeout(limit),
             },
@@ -88,7 +92,8 @@ impl Liveness {
         }
     }
 
-    /// Returns whether a [`failure`](Self::failure) ends the connection. A timeout does not while responses arrive.
+    /// Returns whether a [`failure`](Self::failure) ends the connection. A timeout does not end it as long as the
+    /// responses to other requests still arrive.
     pub(super) fn is_fatal(&self, failure: &RequestError, sent: Instant) -> bool {
         match failure {
             RequestError::Timeout(_) => self.is_stalled() || self.timing.borrow().last_response <= sent,
@@ -97,11 +102,11 @@ impl Liveness {
     }
 
     async fn wait_until_dead(&self, dialer: &Dialer, sent: Instant, stall_timeout: Duration) {
-        // Responses to earlier requests postpone this time.
-        let overdue = || self.expected(sent) + stall_timeout;
+        // Each response to an earlier request postpones the time at which this request is overdue.
+        let overdue_at = || self.expected(sent) + stall_timeout;
         loop {
-            while overdue() > Instant::now() {
-                sleep_until(overdue()).await;
+            while overdue_at() > Instant::now() {
+                sleep_until(overdue_at()).await;
             }
             self.timing.send_modify(|timing| timing.is_stalled = true);
             tokio::select! {
@@ -113,7 +118,8 @@ impl Liveness {
     }
 }
 
-/// Returns once the server has responded on a new connection, and the stalled one has had time to do the same.
+/// Returns once the server has responded on a new connection, and the stalled connection has had time to deliver its
+/// response too.
 async fn probe_server(dialer: &Dialer) {
     loop {
         sleep(PROBE_DELAY).await;

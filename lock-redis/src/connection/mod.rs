@@ -50,17 +50,18 @@ pub struct Connection {
     liveness: Liveness,
     scripts: ScriptCache,
     subscriber: Subscriber,
-    /// Passes the channels that a listener has left to the task that unsubscribes from them.
+    /// When a listener leaves a channel, the channel is sent through here to the task that later unsubscribes from it.
     lingering: mpsc::UnboundedSender<LingeringChannel>,
     pub(crate) settings: SettingsCache,
     pub(crate) wait_batch: Arc<WaitBatch>,
     server_run: OnceCell<ServerRun>,
-    /// Whether the marker of `lock_delay` is known to be from this run of the server.
+    /// Whether the marker of `lock_delay` is known to contain the run ID of the current server process.
     pub(crate) has_checked_run: AtomicBool,
-    /// Whether the server was a replica when the connection was opened. It may be a writable one.
+    /// Whether the server was a replica when the connection was opened. A replica can be writable, so a successful
+    /// write does not prove that the server is a primary.
     is_replica: AtomicBool,
-    /// With `replicas`, the connection for grants and extensions. Both are replaced together, so that neither stays on
-    /// a demoted server after a failover behind one host name.
+    /// With the option `replicas`, a second connection that carries the grants and extensions. The two connections are
+    /// always replaced together, so that neither stays on a demoted server after a failover behind one host name.
     pub(crate) for_grants: Option<Arc<Self>>,
 }
 
@@ -119,6 +120,7 @@ impl Connection {
 
     /// Returns whether no request is in flight.
     pub(crate) fn is_idle(&self) -> bool {
+        // The wire holds one reference, and each request in flight holds another.
         Arc::strong_count(&self.wire.requests) == 1
     }
 
@@ -161,7 +163,7 @@ impl Connection {
         self.evaluate(script, claim_count, write, stall_timeout).await.map_err(|error| self.explain(error, keys[0]))
     }
 
-    /// Runs a script whose keys and arguments `write` adds. See [`Script::command`].
+    /// Runs a script. `write` adds its keys and arguments, as [`Script::command`] describes.
     pub(crate) async fn evaluate(
         self: &Arc<Self>,
         script: &Script,
@@ -278,23 +280,25 @@ impl Connection {
                 error = Box::pin(self.liveness.failure(&self.dialer, sent, stall_timeout, limit)) => Err(error),
             },
         };
-        // The request was not cancelled.
+        // The request was not cancelled, so the guard must not send its PING.
         std::mem::forget(on_cancel);
 
         let result = match received {
             Ok(result) => result,
-            Err(no_response) => {
-                if self.liveness.is_fatal(&no_response, sent) {
+            Err(failure) => {
+                if self.liveness.is_fatal(&failure, sent) {
                     self.end();
                 }
-                return Err(no_response);
+                return Err(failure);
             }
         };
         if result.as_ref().is_err_and(|error| needs_new_connection(error, self.config().role())) {
             self.end();
         }
         self.liveness.record_response(sent);
-        // After NOSCRIPT the call continues. After any other error it ends, or retries until its timeout.
+        // Reporting progress restarts the timeout of the backend call. NOSCRIPT counts as progress, because the call
+        // continues by sending the script's code. Other errors do not count: after them, the call either ends, or
+        // retries until its timeout.
         if result.is_ok() || result.as_ref().is_err_and(|error| error.code() == Some("NOSCRIPT")) {
             report_progress();
         }
@@ -317,14 +321,14 @@ async fn send_asking(mut redis: MultiplexedConnection, command: &Cmd) -> RedisRe
     let asking_response = responses.next();
     let command_response = responses.next();
     match (asking_response, command_response) {
-        // A denied ASKING explains the redirect that follows it.
+        // If ASKING was denied, the command is redirected as a result. Report the denial, which is the real cause.
         (Some(Err(denied)), Some(Err(error))) if error.redirect_node().is_some() => Err(denied),
         (_, response) => response.unwrap_or(Ok(Value::Nil)),
     }
 }
 
-/// Checks the connection if a request is cancelled before its response. Otherwise the next request would have to detect
-/// a dead connection, and its caller may have no time for that.
+/// Checks the connection with a `PING` if a request is cancelled before its response arrives. Otherwise a dead
+/// connection would be detected only by the next request, whose caller might not have the time for that.
 struct PingOnCancel<'a>(&'a Arc<Connection>);
 
 impl Drop for PingOnCancel<'_> {

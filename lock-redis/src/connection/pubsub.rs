@@ -18,9 +18,9 @@ pub(crate) struct Channels {
 #[derive(Default)]
 pub(super) struct Channel {
     messages: watch::Sender<Received>,
-    /// Whether the server has confirmed the subscription. It is locked during `SUBSCRIBE` and `UNSUBSCRIBE`.
+    /// Whether the server has confirmed the subscription. The mutex is held during `SUBSCRIBE` and `UNSUBSCRIBE`.
     pub(super) is_subscribed: tokio::sync::Mutex<bool>,
-    /// Whether it is already among those that the connection will unsubscribe from.
+    /// Whether the channel has already been passed to the task that unsubscribes from unused channels.
     pub(super) is_lingering: AtomicBool,
 }
 
@@ -40,10 +40,12 @@ pub(super) enum SubscriptionChange {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Received {
     pub(crate) total: u64,
-    /// The messages that wake a waiter immediately: all except `standby`, which only starts a waiter's timer.
+    /// The number of messages that wake a waiter immediately. That is every message except `standby`, which only starts
+    /// a waiter's timer.
     pub(crate) immediate: u64,
+    /// Whether the last message was `standby`.
     pub(crate) ends_with_standby: bool,
-    /// Whether the last one is `turn`, which reserves the lock for a waiter.
+    /// Whether the last message was `turn`, which reserves the lock for a waiter.
     pub(crate) ends_with_turn: bool,
 }
 
@@ -72,11 +74,15 @@ impl Channels {
         lock(&self.by_name).as_ref()?.get(name).cloned()
     }
 
-    /// Returns the messages so far, or `None` unless the server has confirmed the subscription.
+    /// Returns the channel's message counts, or `None` if the server has not confirmed the subscription.
     pub(crate) fn received(&self, name: &str) -> Option<Received> {
         let channel = self.get(name)?;
         let is_subscribed = *channel.is_subscribed.try_lock().ok()?;
-        is_subscribed.then(|| *channel.messages.borrow())
+        if !is_subscribed {
+            return None;
+        }
+        let received = *channel.messages.borrow();
+        Some(received)
     }
 
     pub(super) fn remove_if_unused(&self, name: &str) {

@@ -13,8 +13,11 @@ use super::handshake::Wire;
 use super::pubsub::SubscriptionChange;
 use crate::error::{RequestError, classify};
 
-/// Connects on first use, and delivers its messages to the channels of the main connection until it is dropped. If it
-/// fails or is unresponsive, it closes those channels, so that both connections are replaced together.
+/// The connection for subscriptions, which is opened on first use. Until it is dropped, it delivers its messages to the
+/// channels of the main connection.
+///
+/// If this connection fails or is unresponsive, those channels are closed. That ends the main connection too, so both
+/// connections are replaced together.
 #[derive(Default)]
 pub(super) struct Subscriber {
     connection: OnceCell<PubSubConnection>,
@@ -58,9 +61,11 @@ impl Subscriber {
         let limit = dialer.timeouts.request();
         let error = match timeout(limit, request).await {
             Ok(Err(error)) if error.is_io_error() => classify(error),
-            Ok(result) => return result.map_err(classify),
+            // The server has responded, possibly with an error, so the connection still works.
+            Ok(response) => return response.map_err(classify),
             Err(_) => RequestError::Timeout(limit).into(),
         };
+        // The connection has failed or is unresponsive.
         main.channels.close();
         Err(error)
     }

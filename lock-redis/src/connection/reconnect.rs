@@ -13,7 +13,7 @@ use super::{Connection, role, subscription};
 use crate::config::Role;
 use crate::error::{RequestError, runtime_shut_down};
 
-/// Fails if a new connection leads to another server than the one that was expected at its address.
+/// Checks a new connection, and fails if the server is not the one that was expected at its address.
 pub(crate) type IdentityCheck = Arc<dyn Fn(Arc<Connection>) -> BoxFuture<'static, Result<()>> + Send + Sync>;
 
 /// The result of an attempt to connect, or `None` while it is in progress.
@@ -59,7 +59,7 @@ impl Connector {
         let mut attempt = self.join_or_start_attempt();
         tokio::select! {
             biased;
-            result = attempt.wait_for(Option::is_some) => match result.as_deref() {
+            finished = attempt.wait_for(Option::is_some) => match finished.as_deref() {
                 Ok(Some(result)) => result.clone(),
                 _ => Err(runtime_shut_down().without_effect()),
             },
@@ -81,7 +81,7 @@ impl Connector {
         let dialer = Arc::clone(&self.dialer);
         let check = self.identity_check.clone();
         let previous = latest.as_ref().and_then(opened_connection);
-        // In a task, since others depend on it even if this caller is cancelled.
+        // The attempt runs in its own task, since other requests depend on it even if this caller is cancelled.
         tokio::spawn(async move {
             let connection = match previous {
                 Some(previous) => recover_or_replace(previous, check).await,
@@ -110,7 +110,8 @@ fn is_usable(attempt: &Attempt) -> bool {
     }
 }
 
-/// Opens a new connection, unless `previous` has only stalled and responds first.
+/// Opens a new connection to replace `previous`. Returns `previous` instead if it has only stalled, and recovers before
+/// the new connection is open.
 async fn recover_or_replace(previous: Arc<Connection>, check: Option<IdentityCheck>) -> Result<Arc<Connection>> {
     let mut opening = pin!(open(Arc::clone(&previous.dialer), check));
     let recovered = join_all(previous.both().map(|connection| connection.liveness.recovered()));
@@ -124,7 +125,7 @@ async fn recover_or_replace(previous: Arc<Connection>, check: Option<IdentityChe
         }
         opened = &mut opening => opened,
     };
-    // An overloaded server may refuse new connections, and still serve this one.
+    // Keep the stalled connection: an overloaded server can refuse new connections, and still serve existing ones.
     if opened.is_err() && !previous.has_ended() {
         return Ok(previous);
     }
@@ -143,7 +144,7 @@ pub(crate) async fn open(dialer: Arc<Dialer>, check: Option<IdentityCheck>) -> R
     };
     let connection = open_both.await.inspect_err(|error| dialer.log.failed(error))?;
 
-    // With the address, the log shows a failover behind one host name.
+    // Log the IP address if there is one, so that the log shows a failover even if the host name stays the same.
     let server = match connection.wire.address {
         Some(address) => address.to_string(),
         None => dialer.config.endpoint.to_string(),
@@ -173,8 +174,9 @@ async fn open_one(
     Ok(connection)
 }
 
-/// Detects a connection to a replica, which can only show the locks that the replica has. Such a connection is not
-/// reused, since the address may soon lead to a primary.
+/// Checks whether the connection leads to a replica. If the sentinels have named the server as the primary, that is an
+/// error. Otherwise the connection can be used only to inspect the locks that the replica has. It is not reused for
+/// later requests, since the address may soon lead to a primary.
 ///
 /// A cluster needs no check, because its replicas redirect every request.
 async fn check_role(connection: &Arc<Connection>) -> Result<()> {

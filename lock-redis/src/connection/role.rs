@@ -13,7 +13,8 @@ struct ModeAndRole {
     role: String,
 }
 
-/// Returns whether the server is a replica outside a cluster, or `false` if it does not report its role.
+/// Returns whether the server is a replica outside a cluster. A server that does not report its role counts as a
+/// primary.
 pub(super) async fn is_replica(connection: &Arc<Connection>) -> Result<bool> {
     match mode_and_role(connection).await {
         Ok(ModeAndRole { mode, role }) => Ok(mode != "cluster" && matches!(role.as_str(), "replica" | "slave")),
@@ -27,13 +28,14 @@ pub(crate) async fn mode(connection: &Arc<Connection>) -> Option<String> {
     mode_and_role(connection).await.ok().map(|reported| reported.mode)
 }
 
-/// Returns the names of the services that a sentinel monitors, or none if the request fails.
+/// Returns the names of the services that a sentinel monitors, or an empty list if the request fails.
 pub(crate) async fn monitored_services(connection: &Arc<Connection>) -> Vec<String> {
     let response = connection.query::<Vec<HashMap<String, String>>>(redis::cmd("SENTINEL").arg("MASTERS")).await;
     response.unwrap_or_default().into_iter().filter_map(|mut service| service.remove("name")).collect()
 }
 
-/// With RESP3, this uses `HELLO`, which every authenticated user may send.
+/// Reads the server's mode and role. With RESP2, this uses `INFO`. With RESP3, it uses `HELLO`, which every
+/// authenticated user may send.
 async fn mode_and_role(connection: &Arc<Connection>) -> Result<ModeAndRole> {
     if connection.config().uses_resp2() {
         let info = connection.info(None).await?;

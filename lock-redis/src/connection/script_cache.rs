@@ -20,7 +20,8 @@ impl ScriptCache {
     {
         let form = if self.must_load(script) { ScriptForm::Code } else { ScriptForm::Hash };
         let response = match send(form).await {
-            // The server has restarted, or its cache was flushed. Boxed to keep the future of every request small.
+            // The server has restarted, or its script cache was flushed. The retry is boxed to keep the future of every
+            // request small.
             Err(RequestError::Redis(error)) if error.kind() == ServerErrorKind::NoScript.into() => {
                 Box::pin(send(ScriptForm::Code)).await
             }

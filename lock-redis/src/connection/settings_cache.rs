@@ -11,8 +11,9 @@ const MAX_AGE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(crate) struct SettingsCache {
-    /// A `OnceCell` wakes all its waiters together. Behind an async mutex, each would wait for a turn of the client's
-    /// thread, and a busy client would never drain that queue.
+    /// The latest verdict. Concurrent requests wait for it in a `OnceCell`, which wakes all of them together. An async
+    /// mutex would wake them one at a time, and each would have to wait until the client's thread polls it. On a busy
+    /// client, the queue for that mutex would never drain.
     cell: Mutex<Arc<OnceCell<Entry>>>,
 }
 
@@ -29,8 +30,8 @@ struct Entry {
 }
 
 impl SettingsCache {
-    /// Fails unless the settings are safe, by a recent verdict or else by that of `check`. A failure to read the
-    /// settings is not cached.
+    /// Fails unless the settings are safe. Uses the cached verdict if it is recent, and otherwise runs `check`. A
+    /// failure to read the settings is not cached.
     pub(crate) async fn get_or_check(&self, check: impl Future<Output = Result<Verdict>>) -> Result<()> {
         let read = || async { check.await.map(|verdict| Entry { verdict, read_at: Instant::now() }) };
         let cell = self.current();
@@ -40,6 +41,7 @@ impl SettingsCache {
         }
     }
 
+    /// Returns the cell for the verdict. If the verdict is too old, first replaces the cell with an empty one.
     fn current(&self) -> Arc<OnceCell<Entry>> {
         let mut cell = lock(&self.cell);
         if cell.get().is_some_and(|entry| entry.read_at.elapsed() >= MAX_AGE) {

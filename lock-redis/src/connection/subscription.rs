@@ -12,20 +12,24 @@ use super::Connection;
 use super::pubsub::{LingeringChannel, Received};
 use crate::error::RequestError;
 
-/// How long a channel stays subscribed without listeners. A waiter for a busy lock soon listens again.
+/// How long a channel stays subscribed without listeners. A waiter for a busy lock soon listens again, and can then
+/// reuse the subscription.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// Replaces [`LINGER`] if many channels are left together. The releases of their locks then come first, and the
-/// connection may close before it has to unsubscribe.
+/// Used instead of [`LINGER`] if listeners leave many channels at the same time. The longer wait lets the client
+/// release the corresponding locks before it unsubscribes. The connection might also close during the wait, which makes
+/// unsubscribing unnecessary.
 const BULK_LINGER: Duration = Duration::from_secs(5);
 
-/// The most `UNSUBSCRIBE` requests in flight. Other requests on the connection wait behind them.
+/// The maximum number of `UNSUBSCRIBE` requests in flight. It is limited because other requests on the connection wait
+/// behind them.
 const SWEEP_SIZE: usize = 256;
 
 /// A listener on a channel.
 pub(crate) struct Subscription {
     messages: watch::Receiver<Received>,
-    /// Dropped after the receiver, which then no longer counts as a listener.
+    /// This field is dropped after `messages`, so the subscription no longer counts as a listener when the cleanup
+    /// runs.
     _cleanup: UnsubscribeOnDrop,
 }
 
@@ -38,7 +42,8 @@ impl Subscription {
     /// Listens on a channel. All messages that are published from then on are received.
     pub(crate) async fn new(connection: &Arc<Connection>, name: &str) -> Result<Self> {
         let (channel, messages) = connection.channels().listen(name).ok_or(RequestError::Disconnected)?;
-        // Created before the request, so that a cancellation also unsubscribes.
+        // The guard is created before `SUBSCRIBE` is sent, so that the channel is unsubscribed even if this call is
+        // cancelled.
         let cleanup = UnsubscribeOnDrop { channel: name.to_owned(), connection: Arc::downgrade(connection) };
         let subscription = Self { messages, _cleanup: cleanup };
         let mut is_subscribed = channel.is_subscribed.lock().await;
@@ -55,7 +60,8 @@ impl Subscription {
         self.messages.changed().await.is_ok()
     }
 
-    /// Waits until the messages so far satisfy `condition`, and returns them, or `None` if the connection has ended.
+    /// Waits until the channel's message counts satisfy `condition`, and returns the counts. Returns `None` if the
+    /// connection has ended.
     pub(crate) async fn until(&mut self, condition: impl FnMut(&Received) -> bool) -> Option<Received> {
         self.messages.wait_for(condition).await.ok().map(|received| *received)
     }
@@ -89,15 +95,17 @@ pub(super) async fn sweep(connection: Weak<Connection>, mut lingering: mpsc::Unb
 
 async fn unsubscribe_if_unused(connection: &Arc<Connection>, name: String) {
     let Some(channel) = connection.channels().get(&name) else { return };
-    // Reset before the listeners are counted, so that one that is dropped later adds the channel again.
+    // Reset the flag before counting the listeners. A listener that is dropped after the count then passes the channel
+    // to `sweep` again.
     channel.is_lingering.store(false, Ordering::SeqCst);
     let mut is_subscribed = channel.is_subscribed.lock().await;
     if channel.listeners() > 0 {
         return;
     }
-    // Reset before the request: a waiter that relied on the ending subscription would miss a release.
+    // Reset the flag before sending UNSUBSCRIBE. Otherwise a waiter could rely on the subscription while it is ending,
+    // and miss a release.
     *is_subscribed = false;
-    // Without a response the connection ends, and the subscription with it.
+    // An error can be ignored: if no response arrives, the connection ends, and that also ends the subscription.
     let _ = connection.unsubscribe(&name).await;
     connection.channels().remove_if_unused(&name);
 }

@@ -9,7 +9,7 @@ use crate::error::runtime_shut_down;
 
 #[derive(Default)]
 pub(crate) struct WaitBatch {
-    /// Shared by the scripts, and exclusive to `WAIT`, which blocks the connection.
+    /// Each script holds this lock for reading. `WAIT` holds it for writing, because `WAIT` blocks the connection.
     access: RwLock<()>,
     /// The callers whose scripts the next `WAIT` confirms.
     unconfirmed: Mutex<Vec<oneshot::Sender<Result<()>>>>,
@@ -18,7 +18,8 @@ pub(crate) struct WaitBatch {
 impl WaitBatch {
     /// Runs `script`. If its result satisfies `is_grant`, also waits for the next `WAIT` to confirm it.
     ///
-    /// `wait` sends that command. Only the `wait` of the first caller in a batch is run.
+    /// `wait` is a future that sends `WAIT`. Every caller passes one, but only that of the first caller in a batch is
+    /// run.
     pub(crate) async fn run<T>(
         self: &Arc<Self>,
         script: impl Future<Output = Result<T>>,
@@ -43,7 +44,7 @@ impl WaitBatch {
         let (sender, confirmation) = oneshot::channel();
         let mut unconfirmed = lock(&self.unconfirmed);
         if unconfirmed.is_empty() {
-            // In a task, since others depend on it even if this caller is cancelled.
+            // `WAIT` runs in its own task, since the other callers depend on it even if this caller is cancelled.
             tokio::spawn(Arc::clone(self).confirm(wait));
         }
         unconfirmed.push(sender);

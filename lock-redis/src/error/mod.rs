@@ -1,4 +1,4 @@
-//! Classifies the errors of the server and of the client crate.
+//! Classifies the errors of the server and of the `redis` crate.
 pub(crate) mod response;
 
 use std::fmt;
@@ -11,7 +11,7 @@ use redis::{ErrorKind as RedisKind, RedisError};
 use crate::config::{RedisConfig, Role};
 use crate::error::response::ErrorResponse;
 
-/// Converts an error of the client crate.
+/// Converts an error of the `redis` crate.
 pub(crate) fn classify(error: RedisError) -> Error {
     if let Some(response) = ErrorResponse::parse(&error) {
         return response.to_error().with_source(error);
@@ -25,12 +25,13 @@ pub(crate) fn classify(error: RedisError) -> Error {
     Error::new(kind, format!("{error}{remedy}")).with_source(error)
 }
 
-/// Returns the error of the client crate that [`classify`] has converted to `error`.
+/// Returns the original error of the `redis` crate that [`classify`] has converted to `error`.
 pub(crate) fn redis_source(error: &Error) -> Option<&RedisError> {
     std::error::Error::source(error)?.downcast_ref()
 }
 
-/// Returns the error for a response that shows a cluster, if `config` does not expect one.
+/// Returns an error with advice if the response reveals that the server is in a cluster, although `config` expects no
+/// cluster.
 pub(crate) fn unexpected_cluster(error: &RedisError, config: &RedisConfig) -> Option<Error> {
     const HASH_TAG: &str = "use a prefix with a hash tag, such as prefix={locks}:";
 
@@ -48,10 +49,10 @@ pub(crate) fn unexpected_cluster(error: &RedisError, config: &RedisConfig) -> Op
     Some(Error::new(ErrorKind::Unsupported, format!("{response}; {remedy}")).without_effect())
 }
 
-/// Converts an error of the handshake, which has sent `secret`.
+/// Converts an error of a handshake in which the client has sent `secret`.
 ///
-/// Known errors get a fixed message. Redis echoes the arguments of an unknown command, and a mask within a well-known
-/// message would reveal a password such as "password".
+/// Redis echoes the arguments of an unknown command, so `secret` is masked in the message. `WRONGPASS` gets a fixed
+/// message instead. Its text is well known, so a mask within that text would reveal a password such as "password".
 pub(crate) fn classify_handshake(error: RedisError, secret: &Secret) -> Error {
     if error.code() == Some("WRONGPASS") {
         Error::new(
@@ -68,12 +69,13 @@ pub(crate) fn classify_handshake(error: RedisError, secret: &Secret) -> Error {
     }
 }
 
-/// Returns whether the connection has failed, or its server cannot serve and the host name may lead to a new primary.
+/// Returns whether the client should reconnect after `error`. It should if the connection has failed. It also should if
+/// the server cannot serve requests, because the host name might lead to a new primary by now.
 pub(crate) fn needs_new_connection(error: &RedisError, role: Role) -> bool {
     if error.is_io_error() || error.is_unrecoverable_error() {
         return true;
     }
-    // Within a cluster, the slots lead to the new primary.
+    // In a cluster, the client finds the new primary through the slot map, so reconnecting would not help.
     if role.is_in_cluster() {
         return false;
     }
@@ -95,13 +97,13 @@ pub(crate) fn runtime_shut_down() -> Error {
 pub(crate) enum RequestError {
     /// An error response, or an I/O error.
     Redis(RedisError),
-    /// There was no response for this long.
+    /// No response arrived within this duration.
     Timeout(Duration),
     /// The connection has ended, or was found to be dead.
     Disconnected,
     /// A failover has replaced the unresponsive server.
     Replaced,
-    /// The request needs a primary.
+    /// The server is a replica, but the request needs a primary.
     Replica,
 }
 

@@ -36,7 +36,7 @@ pub(crate) struct ErrorResponse<'a> {
 }
 
 impl<'a> ErrorResponse<'a> {
-    /// Returns `None` if the error is not a response, such as an I/O error.
+    /// Returns `None` if the error is not a response from the server. An I/O error is one example.
     pub(crate) fn parse(error: &'a RedisError) -> Option<Self> {
         let mut code = error.code()?;
         let mut message = error.detail().unwrap_or_default().trim();
@@ -55,7 +55,7 @@ impl<'a> ErrorResponse<'a> {
             // Later versions: "CODE message script: HASH, on @user_script:1."
             message = message.rsplit_once(" script: ").map_or(message, |(message, _)| message);
         }
-        // The error for an unknown command echoes its arguments.
+        // The error for an unknown command echoes its arguments, which can include a password. Remove them.
         let message = message.split_once(", with args").map_or(message, |(message, _)| message);
         Some(Self { code, message, is_from_script })
     }
@@ -70,14 +70,15 @@ impl<'a> ErrorResponse<'a> {
         phrases.iter().any(|phrase| self.message.contains(phrase))
     }
 
-    /// Returns whether the server or a proxy does not know `command`, which is in lower case and may be a prefix.
+    /// Returns whether the server or a proxy has reported an unknown command whose name starts with `command`.
+    /// `command` must be in lower case. If it is empty, it matches any command.
     pub(crate) fn is_unknown_command(self, command: &str) -> bool {
         // Older versions of Envoy respond with "unsupported command 'NAME'".
         let phrase = if self.code == "unsupported" { "command" } else { "unknown command" };
         self.starts_with(&[&format!("{phrase} {command}")])
     }
 
-    /// Returns whether only a sharded deployment responds like this.
+    /// Returns whether this is a response that only a sharded deployment sends.
     pub(crate) fn shows_a_cluster(self) -> bool {
         matches!(self.code, "ASK" | "CROSSSLOT" | "MOVED") || self.starts_with(&["select is not allowed in cluster"])
     }
@@ -87,7 +88,7 @@ impl<'a> ErrorResponse<'a> {
         matches!(self.code, "DENIED" | "NOAUTH" | "NOPROTO") || self.starts_with(&["max number of clients"])
     }
 
-    /// Returns whether the user's ACL allows the command, but not one of its keys.
+    /// Returns whether the user's ACL allows the command, but denies access to a key that the command uses.
     pub(crate) fn denies_a_key(self) -> bool {
         let names_a_key = self.message.ends_with(" key") || self.mentions(&["one of the keys"]);
         names_a_key && self.mentions(&["permissions to access", "can't access"])
@@ -104,15 +105,15 @@ impl<'a> ErrorResponse<'a> {
         let message = format!(
             "lock_delay blocks new grants for another {left:?}, because the server may have lost locks ({cause})"
         );
-        // The delay protects a possible holder. So the error is lasting: a caller that would not wait for a holder must
-        // not wait for the delay either.
+        // During the delay, another client might still hold the lock. A caller that would not wait for a holder must
+        // not wait for the delay either. `lasting` stops such a caller from retrying.
         Some(Error::new(ErrorKind::Unavailable, message).without_effect().with_retry_after(left).lasting())
     }
 
     /// Converts a response to `HELLO`, `AUTH` or `SELECT`.
     pub(crate) fn to_handshake_error(self) -> Error {
         let Rejection { kind, remedy } = match self.code {
-            // The client crate reports every error of a SELECT as ERR.
+            // The `redis` crate reports every error of a SELECT as ERR, so only the message identifies a denied SELECT.
             "ERR" if self.mentions(&["no permissions"]) => PERMISSION,
             "ERR" if self.mentions(&["invalid password", "without any password", "no password is set"]) => CREDENTIALS,
             "ERR" if self.mentions(&["DB index", "out of range"]) => {
@@ -129,14 +130,15 @@ impl<'a> ErrorResponse<'a> {
         }
         let text = self.to_string();
         match self.rejection() {
-            // No script fails in one of these ways after it has acquired a lock.
+            // No script is rejected in one of these ways after it has acquired a lock, so the request had no effect.
             Some(Rejection { kind, remedy }) => Error::new(kind, text + remedy).without_effect(),
-            // A key of a migrating slot has expired, or the cluster has failed, since the server accepted the script.
+            // The server accepted the script, but then a key of a migrating slot expired, or the cluster failed.
             None if self.is_from_script && self.mentions(&["non local key", "rehashing", "cluster is down"]) => {
                 Error::new(ErrorKind::Unavailable, text)
             }
             None if self.is_from_script => Error::new(ErrorKind::Unexpected, text),
-            // For example, a proxy reports a timeout although the server has run the script.
+            // A request with an unknown error might have had an effect. For example, a proxy can report a timeout
+            // although the server has run the script.
             None => Error::new(ErrorKind::Unavailable, text),
         }
     }
@@ -161,7 +163,8 @@ impl<'a> ErrorResponse<'a> {
             "NOID" => Rejection::new(ErrorKind::Unsupported, "; this server cannot be used with lock_delay"),
             "NOTLOCK" => Rejection::new(ErrorKind::Denied, "; to delete it anyway, add delete_foreign=true to the URL"),
             "TOOLONG" => Rejection::new(ErrorKind::InvalidConfig, ""),
-            // Only the start of a message identifies it: a proxy's own error can contain the same words.
+            // These arms match only the start of the message, because a proxy's own error can contain the same words
+            // further on.
             "ERR" if self.starts_with(&["max number of clients"]) => TRANSIENT,
             "ERR" if self.starts_with(&["the user executing the script", "acl failure"]) => PERMISSION,
             "ERR" if self.starts_with(&["this instance has cluster support disabled", "unknown command cluster"]) => {

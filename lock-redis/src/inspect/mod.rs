@@ -23,6 +23,7 @@ static WAITERS: Lazy<Script> = script!("waiters.lua");
 pub(crate) async fn grant(connection: &Arc<Connection>, name: &LockName) -> Result<Option<StoredGrant>> {
     let key = connection.keys.lock(name);
     let stored = StoredGrant::from_response(connection.run(&GRANTS, &[&key], &[], STALL_TIMEOUT).await?)?;
+    // A replica can lag, so only a primary can show that the lock is free.
     if stored.is_none() {
         connection.require_primary().map_err(|error| connection.explain(error, &key))?;
     }
@@ -35,6 +36,7 @@ pub(crate) async fn holders(connection: &Arc<Connection>, name: &LockName) -> Re
     let readers = connection.keys.readers(name);
     let response = connection.run(&HOLDERS, &[&lock, &readers], &[], STALL_TIMEOUT).await?;
     let rows: Vec<(Vec<u8>, i64, bool)> = redis::from_redis_value_ref(&response).map_err(|_| unexpected(&response))?;
+    // A replica can lag, so only a primary can show that the lock has no holders.
     if rows.is_empty() {
         connection.require_primary().map_err(|error| connection.explain(error, &lock))?;
     }
@@ -62,12 +64,12 @@ pub(crate) async fn queued_claims(connector: &Connector, name: &LockName) -> Res
 
 pub(crate) async fn list(connection: &Arc<Connection>, name_prefix: &str) -> Result<Vec<(LockName, StoredGrant)>> {
     // In a cluster, a script can read only one slot.
-    let batch = if connection.config().role().is_in_cluster() { 1 } else { usize::MAX };
+    let batch_size = if connection.config().role().is_in_cluster() { 1 } else { usize::MAX };
     let mut scan = Scan::start(connection, connection.keys.pattern(name_prefix)).await?;
     let mut found = BTreeMap::new();
     while let Some(keys) = scan.next().await? {
         let names = keys.iter().filter_map(|key| connection.keys.name(key)).collect::<Vec<_>>();
-        let batches = try_join_all(names.chunks(batch).map(|names| grants(connection, names))).await?;
+        let batches = try_join_all(names.chunks(batch_size).map(|names| grants(connection, names))).await?;
         found.extend(batches.into_iter().flatten());
         report_progress();
     }
@@ -78,7 +80,8 @@ pub(crate) async fn list(connection: &Arc<Connection>, name_prefix: &str) -> Res
 async fn grants(connection: &Arc<Connection>, names: &[LockName]) -> Result<Vec<(LockName, StoredGrant)>> {
     let keys = names.iter().map(|name| connection.keys.lock(name)).collect::<Vec<_>>();
     let keys = keys.iter().map(|key| key as Word<'_>).collect::<Vec<_>>();
-    // Without SCAN's TYPE, the script has to skip keys of other types.
+    // With RESP2, SCAN does not filter by type, so some of the keys might not be strings. MGET skips such a key,
+    // whereas the script's default, GET, would fail.
     let args: &[Word<'_>] = if connection.config().uses_resp2() { &[&"MGET"] } else { &[] };
     let mut response = values(connection.run(&GRANTS, &keys, args, STALL_TIMEOUT).await?)?.into_iter();
     let mut held = Vec::new();

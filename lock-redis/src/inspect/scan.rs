@@ -1,4 +1,4 @@
-//! Iterates over the string keys of one primary. A scan fails if the server may have only some of the keys.
+//! Iterates over the string keys of one primary. A scan fails if the server might be missing some of the keys.
 use std::sync::Arc;
 
 use lock_core::internal::Lazy;
@@ -11,7 +11,7 @@ use crate::script::Script;
 static CHECK: Lazy<Script> =
     Lazy::new(|| Script::new(concat!(include_str!("../require_primary.lua"), "require_primary(KEYS[1])")));
 
-/// How many keys the server examines in one step. It runs nothing else meanwhile.
+/// How many keys the server examines in one step. The server runs no other command during a step.
 const STEP: usize = 1000;
 
 /// A scan stays on one connection, because a cursor is valid only on the server that has returned it.
@@ -37,7 +37,7 @@ impl<'a> Scan<'a> {
         };
         let mut scan = redis::cmd("SCAN");
         scan.arg(cursor).arg("MATCH").arg(&self.pattern).arg("COUNT").arg(STEP);
-        // SCAN has had TYPE since Redis 6, like RESP3.
+        // The option TYPE and RESP3 both came with Redis 6, so a server that speaks RESP3 supports TYPE.
         if !self.connection.config().uses_resp2() {
             scan.arg("TYPE").arg("string");
         }
@@ -49,14 +49,16 @@ impl<'a> Scan<'a> {
         Ok(Some(keys))
     }
 
-    /// Fails on a replica, and on a cluster node that is used as a single server. A cluster's list has its own check.
+    /// Fails if the server is a replica, or is a cluster node that is configured as a single server. If the
+    /// configuration is for a cluster, this checks nothing, because the cluster's listing has its own check.
     async fn check_has_all_keys(&self) -> Result<()> {
         let config = self.connection.config();
         if config.role().is_in_cluster() {
             return Ok(());
         }
-        // A cluster node rejects these keys, because they are in different slots. If the prefix has a hash tag, they
-        // are in the same slot as all locks, so a node that accepts them has all locks.
+        // These two keys are normally in different slots, so a cluster node rejects them. The exception is a prefix
+        // with a hash tag, which puts both keys and all locks into one slot. A node that accepts the keys then has all
+        // locks.
         let one = format!("{}\ta", config.prefix);
         let other = format!("{}\tb", config.prefix);
         let result = self.connection.run(&CHECK, &[&one, &other], &[], STALL_TIMEOUT).await;
@@ -66,7 +68,7 @@ impl<'a> Scan<'a> {
             let message = format!("the server is a cluster node; {}", config.cluster_advice());
             return Err(Error::new(ErrorKind::Unsupported, message).without_effect().in_context(&config.endpoint));
         }
-        // An ACL may cover only some of the keys under the prefix.
+        // A denial is ignored, because an ACL can allow the keys of the locks without allowing these two keys.
         if error.kind() == ErrorKind::Denied { Ok(()) } else { Err(error) }
     }
 }

@@ -4,6 +4,7 @@
 pub(crate) enum Depth {
     /// Only the checks that a client needs before it uses locks.
     Quick,
-    /// Also the permissions for each command, and the topology, such as the duration of a failover.
+    /// The quick checks, and also checks of each command's permissions and of the topology, such as how long a failover
+    /// takes.
     Full,
 }

@@ -1,6 +1,7 @@
 //! Reports a running lock delay, and what `lock_delay` does not cover.
 //!
-//! A check never starts the delay: on a spare server, the delay would expire before that server replaces another.
+//! A check never starts the delay. If it did so on a spare server, the delay would already have expired when the spare
+//! replaces another server, and would protect nothing.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +24,8 @@ const CHECK: &str = "lock_delay";
 const OLD_PRIMARY_RISK: &str = "an old primary can keep granting and extending locks after a failover, which allows \
     two concurrent holders despite lock_delay";
 
-/// Returns the state of the delay. Without the option, a full check reports whether other clients have it.
+/// Returns the findings about the state of the delay. If this client has no `lock_delay`, a full check instead reports
+/// whether other clients have one.
 pub(super) async fn state(connection: &Arc<Connection>, depth: Depth) -> Vec<Finding> {
     match connection.config().lock_delay {
         Some(delay) => own_delay(connection, delay).await.unwrap_or_else(|error| match error.kind() {
@@ -39,10 +41,10 @@ pub(super) async fn state(connection: &Arc<Connection>, depth: Depth) -> Vec<Fin
 async fn own_delay(connection: &Arc<Connection>, delay: Duration) -> Result<Vec<Finding>> {
     let keys: [Word<'_>; 2] = [&connection.keys.delay_marker(), &connection.keys.delay_values()];
     let response = connection.run(&READ, &keys, &[&millis(delay)], STALL_TIMEOUT).await?;
-    let (is_due, left_ms, is_replication, values): (bool, u64, bool, Vec<u8>) =
+    let (starts_on_next_acquire, left_ms, is_replication, values): (bool, u64, bool, Vec<u8>) =
         redis::from_redis_value_ref(&response).map_err(|_| unexpected(&response))?;
     let cause = delay_cause(is_replication);
-    let state = if is_due {
+    let state = if starts_on_next_acquire {
         blocked(
             &format!("{delay:?} from the next acquire ({cause})"),
             "allow for that wait, and leave a spare server unused",
@@ -68,7 +70,8 @@ fn blocked(time: &str, remedy: &str) -> Finding {
     warning
 }
 
-/// Warns unless all stored `values`, which are in milliseconds, equal `delay`.
+/// Warns if another client has used a delay other than `delay`. `values` lists the delays that clients have used, in
+/// milliseconds and separated by spaces.
 fn different_delays(connection: &Connection, delay: Duration, values: &str) -> Option<Finding> {
     let others: Vec<String> = values
         .split(' ')
@@ -103,7 +106,8 @@ async fn delay_of_others(connection: &Arc<Connection>) -> Option<Finding> {
     ))
 }
 
-/// Corrects the `findings` that assume no delay. A full check also adds the remaining risks.
+/// Corrects the `findings` whose consequences assume that there is no lock delay. A full check also adds findings for
+/// the risks that the delay does not cover.
 pub(super) fn add_coverage(findings: &mut Vec<Finding>, replicas: u32, info: Option<&Info>, depth: Depth) {
     for finding in findings.iter_mut() {
         if [RESTART_RISK, FAILOVER_RISK].contains(&finding.consequence.as_str()) {

@@ -1,4 +1,4 @@
-//! Recognizes a sentinel in the place of a server, and suggests the URL for its service.
+//! Detects that the URL of a single server leads to a sentinel, and suggests the URL for the sentinel's service.
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ pub(super) async fn check(server: &Dialer) -> Option<Finding> {
     if config.is_proxied || config.role() != Role::Any {
         return None;
     }
-    // A sentinel rejects SELECT.
+    // A sentinel rejects SELECT, so connect with database 0, which needs no SELECT.
     let mut dialer = Dialer::new(config.clone().with_database(0).with_replicas(0));
     dialer.timeouts = server.timeouts.clone();
     let connection = reconnect::open(Arc::new(dialer), None).await.ok()?;
@@ -50,7 +50,8 @@ fn peer_address(peer: &HashMap<String, String>) -> Option<Address> {
 
 fn url(config: &RedisConfig, peers: &[Address], service: &str) -> String {
     let scheme = if config.tls().is_some() { "rediss+sentinel" } else { "redis+sentinel" };
-    // These credentials have worked on the sentinel, which may or may not require them.
+    // The sentinel has accepted the configured credentials, although it might not require them. So the suggested URL
+    // has credentials both for the primary and for the sentinels.
     let has_user = config.user.is_some();
     let (userinfo, options) = match &config.password {
         Some(Password::Given(_)) if has_user => {

@@ -30,7 +30,7 @@ pub(crate) async fn run(
     run_trial: impl AsyncFnOnce(&Claim) -> Result<()>,
 ) -> Vec<Finding> {
     let findings = check_server(connector, protocol, None, depth, run_trial).await;
-    // To a sentinel, SELECT and EVAL are unknown commands.
+    // An unsupported command can mean that the server is a sentinel, which knows neither SELECT nor EVAL.
     if findings.iter().any(|finding| has_error_kind(finding, ErrorKind::Unsupported))
         && let Some(refusal) = Box::pin(misplaced_sentinel::check(&connector.dialer)).await
     {
@@ -43,10 +43,11 @@ pub(crate) fn has_error_kind(finding: &Finding, kind: ErrorKind) -> bool {
     finding.error.as_ref().is_some_and(|error| error.kind() == kind)
 }
 
-/// Runs the checks. On a cluster node, `slot` is one that it serves.
+/// Runs the checks on one server. On a cluster node, `slot` is a slot that the node serves. `run_trial` runs the trial,
+/// which acquires, extends and releases an unused lock.
 ///
-/// A quick check runs the trial only where the settings do not show that the server can grant locks, and probes single
-/// commands only to explain its failure.
+/// A quick check skips the trial if the settings already show that the server can grant locks. It probes individual
+/// commands only to explain a failed trial.
 pub(crate) async fn check_server(
     connector: &Connector,
     protocol: &Protocol,
@@ -69,7 +70,7 @@ pub(crate) async fn check_server(
         return findings;
     }
 
-    // A hash tag in the prefix determines the slot.
+    // If the prefix has a hash tag, that tag determines the slot, so the trial claim needs no tag of its own.
     let trial_slot = if hash_tag(&config.prefix).is_some() { None } else { slot };
     let claim = trial_claim(trial_slot);
     let unused_name = trial_claim(trial_slot).name;
@@ -98,19 +99,20 @@ pub(crate) async fn check_server(
     findings.push(match trial {
         Ok(()) => Finding::good("rights", "a lock was acquired, extended and released"),
         Err(error) if error.source().is_some_and(|source| source.is::<Unconfirmed>()) => {
-            // The primary has granted the test lock, which would otherwise stay until it expires.
+            // The primary has granted the trial claim. Release it, or its lock would stay until it expires.
             if let Ok(current) = connector.get().await {
                 let _ = protocol.on(current).release(&claim).await;
             }
             unconfirmed_trial(error)
         }
-        // The test lock's name is random, and so is its server behind a proxy.
+        // The trial claim has a random name, so a proxy sends it to a random server. The proxy's other servers might
+        // still work, so this is only a warning.
         Err(error) if depth == Depth::Quick && config.is_proxied && error.kind() == ErrorKind::Unavailable => {
             let consequence = "the locks on this server are unavailable";
             Finding::warning("rights", error.to_string(), consequence, "check the servers behind the proxy")
         }
         Err(mut error) => {
-            // The error of a script names the first rejected command at best.
+            // The error of a script names at most the first rejected command. The probes find all of them.
             if matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) {
                 let failures = match commands.take() {
                     Some(failures) => failures,
@@ -144,7 +146,8 @@ async fn add_replication(
 ) {
     let config = connection.config();
     if config.replicas > 0 || config.role() != Role::Any {
-        // The finding about the replicas states the risk of a failover, so the one about the role need not.
+        // The finding about the replicas states the risk of a failover, so the finding about the role does not have to
+        // repeat it.
         for role in findings.iter_mut().filter(|finding| finding.check == "role" && finding.level == Level::Note) {
             *role = Finding::good("role", role.found.clone());
         }
@@ -154,7 +157,7 @@ async fn add_replication(
     }
 
     let has_replicas = info.and_then(Info::connected_replicas).is_some_and(|count| count > 0);
-    // In a cluster, a replica redirects writes whatever its settings are.
+    // A cluster needs no such check, because its replicas redirect writes regardless of their settings.
     if depth == Depth::Full && has_replicas && !config.role().is_in_cluster() {
         findings.push(settings::writable_replica(connection).await);
     }
@@ -166,8 +169,8 @@ fn unconfirmed_trial(error: Error) -> Finding {
     Finding::refused("replicas", error, remedy)
 }
 
-/// Checks only what mutual exclusion depends on, in one round trip. Returns `None` unless the server is a primary that
-/// has loaded its data.
+/// Checks only the settings that mutual exclusion depends on, in one round trip. Returns `None` if the caller has to
+/// run the trial, because `INFO` does not show a primary that has loaded its data.
 async fn check_settings(connection: &Arc<Connection>) -> Option<Vec<Finding>> {
     let config = connection.config();
     let (info, delay) = tokio::join!(connection.info(None), lock_delay::state(connection, Depth::Quick));

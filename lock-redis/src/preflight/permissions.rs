@@ -25,7 +25,7 @@ enum Cause {
     Denied,
     ForbiddenInScripts,
     Missing,
-    /// The message of an error that says nothing about permissions.
+    /// The command has failed for a reason unrelated to permissions. The string is the error's message.
     NotChecked(String),
 }
 
@@ -87,13 +87,14 @@ impl Failures {
         Some(descriptions.join("; "))
     }
 
-    /// Returns the remedy for these failures, which is `remedy` if a command is denied or missing.
-    fn remedy<'a>(&self, remedy: &'a str) -> &'a str {
+    /// Returns the advice for these failures. Denied keys and unrelated errors have fixed advice. For a denied or
+    /// missing command, the advice is `command_remedy`.
+    fn remedy<'a>(&self, command_remedy: &'a str) -> &'a str {
         if self.groups.iter().any(|group| group.cause == Cause::KeyDenied) {
             return "allow the keys of the prefix in the user's ACL, or set prefix=";
         }
         let is_rejected = self.groups.iter().any(|group| !matches!(group.cause, Cause::NotChecked(_)));
-        if is_rejected { remedy } else { "resolve the error, and run the check again" }
+        if is_rejected { command_remedy } else { "resolve the error, and run the check again" }
     }
 
     pub(crate) fn add_to(self, error: Error) -> Error {
@@ -117,11 +118,11 @@ impl Failures {
     }
 }
 
-/// Probes all commands except those of the handshake, of [`notification`] and [`queue`], and `INFO`. `key` must not
-/// exist.
+/// Probes the commands that the client sends. It skips `INFO`, the commands of the handshake, and the commands that
+/// [`notification`] and [`queue`] probe. `key` must not exist.
 ///
-/// Permissions and renamed commands apply equally inside and outside a script, but a hosted service may forbid `TIME`
-/// only there.
+/// Permissions and renamed commands apply equally inside and outside a script, so the probes need no script. The
+/// exception is `TIME`, which a hosted service might forbid only inside scripts.
 pub(crate) async fn commands(connection: &Arc<Connection>, key: &str) -> Failures {
     let unknown_hash = "0".repeat(HASH_DIGITS);
     let scan_args: &[&str] = if connection.config().uses_resp2() {
@@ -131,7 +132,7 @@ pub(crate) async fn commands(connection: &Arc<Connection>, key: &str) -> Failure
     };
     let sent_to_proxies: &[Probe<'_>] =
         &[("EVAL", &["return 1", "1", key]), ("EVALSHA", &[&unknown_hash, "1", key]), ("PING", &[])];
-    // Behind a proxy, the client uses these commands only within scripts.
+    // These commands are not probed behind a proxy, where the client uses them only within scripts.
     let others: &[Probe<'_>] = &[
         ("GET", &[key]),
         ("MGET", &[key]),
@@ -183,7 +184,7 @@ pub(crate) async fn notification(connection: &Arc<Connection>, channel: &str) ->
     }
 }
 
-/// Probes the keys, the commands and the channels of the queue of waiters for `name`, which no client may use.
+/// Probes the keys, the commands and the channels of the queue of waiters. `name` must be a lock that no client uses.
 pub(crate) async fn queue(connection: &Arc<Connection>, queues: &Queues, name: &LockName) -> Finding {
     let channels = queues.channels(connection, name);
     let queue = connection.keys.queue(name).to_string();
@@ -225,6 +226,7 @@ async fn send_all(connection: &Arc<Connection>, probes: &[Probe<'_>]) -> Failure
 
 async fn send(connection: &Arc<Connection>, command: &str, args: &[&str]) -> Result<()> {
     match connection.send(redis::cmd(command).arg(args), STALL_TIMEOUT).await {
+        // The probe of EVALSHA uses an unknown hash, so NOSCRIPT shows that the command is allowed.
         Err(RequestError::Redis(error)) if error.code() == Some("NOSCRIPT") => Ok(()),
         result => result.map(drop).map_err(Error::from),
     }

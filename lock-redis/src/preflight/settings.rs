@@ -22,13 +22,14 @@ pub(crate) async fn require_safe(connection: &Arc<Connection>) -> Result<()> {
         // Boxed to keep the future of every request small.
         let findings = match Box::pin(connection.info(None)).await {
             Ok(info) => findings(&info, connection.config()),
-            // The preflight only warns about this.
+            // The preflight only warns about a denied INFO, so the settings count as safe here too.
             Err(error) if error.kind() == ErrorKind::Denied => Vec::new(),
             Err(error) => return Err(error.in_context(endpoint)),
         };
         let Some(refusal) = findings.into_iter().find_map(Finding::into_error) else { return Ok(Verdict::Safe) };
         if refusal.kind() == ErrorKind::Unavailable {
-            // The server is a replica, and its host name may resolve to a primary by now.
+            // The server is a replica. Its host name might resolve to a primary by now, so make the next request
+            // reconnect.
             connection.end();
         }
         Ok(Verdict::Unsafe(refusal.in_context(endpoint)))
@@ -133,8 +134,9 @@ pub(super) async fn writable_replica(connection: &Arc<Connection>) -> Finding {
 
 /// Checks whether `required` confirmations cover every replica that can be promoted.
 ///
-/// `WAIT` counts replicas without naming them, and also counts those with priority 0. Only a confirmation from all of
-/// them is certain to include the one that is promoted.
+/// `WAIT` reports how many replicas have confirmed a write, but not which ones. It even counts replicas with priority
+/// 0, which are never promoted. So the promoted replica is certain to have a grant only if all replicas have confirmed
+/// it.
 pub(super) fn replica_coverage(required: u32, info: Option<&Info>) -> Finding {
     if required == 0 {
         return Finding::note("replicas", "grants are not confirmed by replicas", FAILOVER_RISK);

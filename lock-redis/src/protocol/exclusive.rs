@@ -1,6 +1,7 @@
 //! The scripts and the keys for an exclusive claim that is not sent in a batch.
 //!
-//! A script infers from the number of its keys which of the optional ones it has. Its header lists their order.
+//! Some keys of a script are optional. The script infers from the number of keys which ones were passed. The comment at
+//! the top of each script lists the order of its keys.
 use std::sync::Arc;
 
 use lock_core::internal::Lazy;
@@ -50,8 +51,8 @@ pub(super) async fn acquire(
 
 /// Extends the claim's grant.
 ///
-/// If the lock is its only key, `acquire.lua` extends an existing grant and never creates one. So an extension does not
-/// have to wait for a lock delay.
+/// When `acquire.lua` is given only the lock's key, it extends an existing grant and never creates one. So an extension
+/// does not have to wait for a lock delay, and always uses the plain script.
 pub(super) async fn extend(connection: &Arc<Connection>, claim: &Claim) -> Result<Value> {
     let lock = connection.keys.lock(&claim.name);
     let args: [Word<'_>; 2] = [&claim.owner, &millis(claim.ttl)];

@@ -10,8 +10,11 @@ const OWNER_DIGITS: usize = 32;
 #[derive(Clone, Copy)]
 pub(crate) enum GrantFilter {
     Any,
+    /// The exclusive grant of this owner.
     Of(OwnerId),
+    /// The shared grant of this owner.
     OfReader(OwnerId),
+    /// The exclusive grant with this token.
     With(FencingToken),
 }
 

@@ -1,7 +1,8 @@
 //! The client's side of `lock_delay`.
 //!
-//! A lease starts before the server grants it, and lasts for at most the delay. The server starts the delay after it
-//! has lost the grant. So the lease has expired when the delay ends, unless the server's clock is set forward.
+//! The delay is safe for this reason: a holder counts its lease from before the server grants the lock, and the lease
+//! is no longer than the delay. The server starts the delay later, after it has lost the grant. So the lease has
+//! expired when the delay ends, unless the server's clock is set forward.
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -23,7 +24,10 @@ pub(super) struct GrantScript {
 }
 
 impl GrantScript {
-    /// Like [`Queues::run`]. A test lock is not delayed, so that clients can connect meanwhile.
+    /// Runs the script as [`Queues::run`] does. If a lock delay is configured, this runs the `delayed` script.
+    ///
+    /// A trial claim always uses the `plain` script. The preflight makes such a claim when a client connects, and
+    /// clients must be able to connect while a delay is running.
     pub(super) async fn run(
         &self,
         queues: &Queues,
@@ -56,8 +60,8 @@ impl GrantScript {
 /// The arguments of `lock_delay.lua`.
 pub(super) struct DelayArguments {
     pub(super) delay_ms: u128,
-    /// 1 if the script need not compare the server's run ID with the marker, and otherwise 0. Reading the run ID is
-    /// slow, and a restart closes the connection, so one match per connection is enough.
+    /// 1 if the marker is already known to contain the server's run ID, and otherwise 0. With 1, the script skips
+    /// reading the run ID, which is slow. One check per connection is enough, because a restart closes the connection.
     pub(super) is_same_run: u8,
 }
 
@@ -67,8 +71,10 @@ impl DelayArguments {
     }
 }
 
-/// Returns how long a holder may rely on a grant whose remaining time on the server is `left`: at most the lock delay.
-/// `left` can exceed the TTL after the server's clock was set back.
+/// Returns how long a holder may rely on a grant: `left`, its remaining time on the server, but at most the lock delay.
+///
+/// The TTL is already limited to the delay. This second limit is needed because `left` can exceed the TTL after the
+/// server's clock was set back.
 pub(super) fn limit_lease(config: &RedisConfig, left: Duration) -> Duration {
     config.lock_delay.map_or(left, |delay| left.min(delay))
 }

@@ -74,9 +74,12 @@ impl Requests<'_> {
         Box::pin(self.update_waiter(claim, response)).await
     }
 
-    /// Gives a refused claim a queue entry or else an intent, and deletes an intent that it no longer needs.
+    /// Updates the server's record of a waiter after an acquire request. A refused claim joins the queue if it can. A
+    /// writer that cannot queue and is blocked by readers gets an intent instead. An intent that the claim no longer
+    /// needs is deleted.
     async fn update_waiter(&self, claim: &Claim, mut response: AcquireResponse) -> Result<Attempt> {
-        // A claim can join the queue only after it has subscribed, which takes a second request.
+        // A claim can join the queue only after it has subscribed to its channels. So subscribe now, and repeat the
+        // acquire request.
         if !response.is_granted() && !response.was_subscribed && self.queues.are_enabled() {
             let channels = self.queues.channels(&self.connection, &claim.name);
             if let Some(_subscriptions) = self.queues.within_turn(channels.subscribe(&self.connection)).await {
@@ -114,8 +117,8 @@ impl Requests<'_> {
         run_confirmed(&self.connection, stall_timeout_for(claim.ttl), request, AcquireResponse::is_granted).await
     }
 
-    /// Requests a grant without a batch. `received` counts the messages on the claim's channels so far. If it is
-    /// `None`, the claim is not subscribed to them, and does not join the queue.
+    /// Requests a grant without a batch. `received` counts the messages on the claim's channels so far. `None` means
+    /// that the claim is not subscribed to those channels, and so does not join the queue.
     async fn acquire_alone(&self, claim: &Claim, received: Option<MessageCounts>) -> Result<AcquireResponse> {
         let connection = self.connection.for_grants();
         let previous = Position::of(claim);
@@ -123,6 +126,7 @@ impl Requests<'_> {
         if let Some(previous) = previous {
             above = above.max(previous.above);
         }
+        // An empty client ID tells the script not to queue the claim.
         let client: Word<'_> = if received.is_some() { &self.queues.client } else { &"" };
         let args: [Word<'_>; 6] = [&claim.owner, &millis(claim.ttl), &above, &claim.about, &ticket_of(claim), client];
         let response = match claim.mode {
@@ -134,7 +138,8 @@ impl Requests<'_> {
         let [value, Value::Int(left), queue_result @ ..] = &response[..] else { return Err(unexpected(&response)) };
         let mut contention = Contention::new();
         contention.retry_after = remaining(*left);
-        // Without a value, the lock is reserved for another waiter, or for a writer with an intent.
+        // If the response has no value, the lock has no holder. It is reserved for another waiter, or for a writer with
+        // an intent.
         if let Value::BulkString(value) = value {
             let stored = StoredGrant::new(&value[..], remaining(*left));
             contention.token = stored.token();
@@ -152,8 +157,10 @@ impl Requests<'_> {
         Ok(AcquireResponse { attempt: Attempt::Contended(contention), was_subscribed: received.is_some(), has_readers })
     }
 
-    /// Returns the position of a refused claim, or `None` if it is not queued. `queue_result` is the end of the
-    /// script's response. If that shows that the server rejects the queue's commands, the queues are suspended.
+    /// Returns the position of a refused claim, or `None` if it is not queued.
+    ///
+    /// `queue_result` is the last part of the script's response: either the ticket and two flags, or an error from the
+    /// queue. If that error shows that the server rejects the queue's commands, this method suspends the queues.
     fn update_position(
         &self,
         previous: Option<Position>,
@@ -176,7 +183,8 @@ impl Requests<'_> {
                 has_alarm: *has_alarm == 1,
                 above,
             }),
-            // For example, the server rejects writes for now. The claim keeps its ticket.
+            // The queue has failed temporarily, for example because the server rejects writes. The claim keeps its
+            // previous ticket.
             [_transient_error] => {
                 let ticket = previous?.ticket;
                 Some(Position { ticket, received, watches_lock: true, has_alarm: false, above })
@@ -223,7 +231,8 @@ impl Requests<'_> {
 
     async fn release_alone(&self, claim: &Claim) -> Result<Release> {
         let connection = &self.connection;
-        // A delayed first request may have created a second entry.
+        // If an earlier request is in doubt, it might have arrived late and created a second queue entry. The script
+        // then has to search for all entries of the claim.
         let ticket: Word<'_> = if claim.unsure { &ANY_TICKET } else { &ticket_of(claim) };
         if claim.mode == Mode::Shared {
             return parse_release(Box::pin(shared::release(self.queues, connection, claim, ticket)).await?);
@@ -245,7 +254,8 @@ impl Requests<'_> {
         parse_release(response)
     }
 
-    /// Like a force-release, but uses only the keys of the grant, which works while its slot migrates.
+    /// Like a force-release, but uses only the keys that store the grant. So it also works while the lock's slot
+    /// migrates.
     pub(crate) async fn delete_grant(&self, name: &LockName, filter: GrantFilter) -> Result<Release> {
         let response = match filter {
             GrantFilter::OfReader(owner) => shared::delete_grant(self.queues, &self.connection, name, owner).await?,
@@ -269,7 +279,8 @@ impl Requests<'_> {
     }
 
     fn can_batch(&self, operation: Operation, claim: &Claim) -> bool {
-        // A proxy sends a script to the server of its first key. A test lock must not start a lock delay.
+        // The batch scripts handle only exclusive claims. A proxy sends a script to the server of its first key, which
+        // might not have the other locks. A trial claim must not start a lock delay, which a batch could do.
         if claim.mode != Mode::Exclusive || self.connection.config().is_proxied || claim.is_trial() {
             return false;
         }

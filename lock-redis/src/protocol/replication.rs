@@ -1,7 +1,7 @@
 //! Confirms grants and extensions with `WAIT`.
 //!
-//! `WAIT` covers only the writes of its own connection, and blocks that connection. So these scripts have a dedicated
-//! one, [`Connection::for_grants()`].
+//! `WAIT` covers only the writes of its own connection, and blocks that connection. So the scripts that grant and
+//! extend locks are sent on a dedicated connection, [`Connection::for_grants()`].
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(crate) async fn run_confirmed<T>(
     is_grant: impl FnOnce(&T) -> bool,
 ) -> Result<T> {
     let Some(connection) = &main.for_grants else { return script.await };
-    // Boxed to keep the future of an unconfirmed request small.
+    // Boxed to keep the future small for a request that needs no confirmation.
     Box::pin(async move {
         let endpoint = &connection.config().endpoint;
         let script = async {
@@ -44,7 +44,8 @@ pub(crate) async fn run_confirmed<T>(
 async fn wait(connection: Arc<Connection>, stall_timeout: Duration) -> Result<()> {
     let config = connection.config();
     let needed = config.replicas;
-    // A request can also be queued behind the previous WAIT. A timeout of 0 would mean forever.
+    // WAIT gets at most half of the request timeout, because a request might first have to wait for the previous WAIT.
+    // It gets at least 1 ms, because a timeout of 0 would make it block forever.
     let limit = config.replica_timeout.min(connection.request_timeout() / 2).max(Duration::from_millis(1));
     let response = connection.send(redis::cmd("WAIT").arg(needed).arg(limit.as_millis()), stall_timeout + limit).await;
     let error = match response {
@@ -56,6 +57,6 @@ async fn wait(connection: Arc<Connection>, stall_timeout: Duration) -> Result<()
         Ok(other) => Error::new(ErrorKind::Unexpected, format!("unexpected response to WAIT: {other:?}")),
         Err(error) => Error::from(error).in_context("WAIT"),
     };
-    // The scripts have run, whatever has happened to WAIT.
+    // The scripts have already run, no matter how WAIT has failed. So the request may have had an effect.
     Err(error.with_possible_effect().with_source(Unconfirmed).in_context(&config.endpoint))
 }

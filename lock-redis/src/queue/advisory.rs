@@ -1,6 +1,8 @@
-//! The queue of waiters on its own, for Redlock, whose locks are granted by other scripts.
+//! Joins and leaves the queue of waiters without acquiring the lock. Redlock uses this, because its own scripts grant
+//! its locks.
 //!
-//! These requests never connect or fail, and take at most a few turns: without a response, a claim does not queue.
+//! These functions never open a connection, never return an error, and take at most a few turns. If the server does not
+//! respond in that time, the claim simply does not queue.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,11 +22,11 @@ static SCRIPT: Lazy<Script> = script!(eager: "queue.lua", "advisory.lua");
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct QueueEntry {
-    /// For the claim's next request, watch and release.
+    /// The place that the claim passes to its next request, watch and release.
     pub place: Place,
     /// The lock's state on the queue's server.
     pub state: QueueState,
-    /// When the claim has to check whether another waiter has missed its turn.
+    /// How long the claim waits before it checks whether another waiter has missed its turn.
     pub retry_after: Option<Duration>,
 }
 
@@ -39,16 +41,19 @@ pub enum QueueState {
     Announced,
     /// It is another waiter's turn.
     Reserved,
-    /// Another owner holds it.
+    /// Another owner holds the lock.
     Held,
-    /// Another owner holds it, and at least two waiters are ahead of this one.
+    /// Another owner holds the lock, and at least two waiters are ahead of this one.
     HeldWithWaiters,
 }
 
 /// Creates or renews the claim's entry, which stays until [`leave`].
 ///
-/// No request is sent if the server has just announced the claim's turn. If `may_subscribe` is false, none is sent for
-/// a lock that this client has not waited for recently either.
+/// No request is sent if the server has just announced the claim's turn.
+///
+/// A claim can queue only while the client is subscribed to the lock's waiter channels. If `may_subscribe` is false,
+/// the client is subscribed only if it has waited for this lock recently. Without the subscriptions, this function
+/// sends no request and returns `None`.
 pub(crate) async fn enter(
     queues: &Queues,
     connection: &Arc<Connection>,
@@ -64,7 +69,7 @@ pub(crate) async fn enter(
     if let Some(position) = Position::of(claim)
         && channels.has_announced_turn(connection, position.received)
     {
-        // A request would only confirm that.
+        // A request would only confirm the turn that the server has announced.
         let place = Position { received, ..position }.into();
         return Some(QueueEntry { place, state: QueueState::Announced, retry_after: None });
     }

@@ -1,7 +1,7 @@
 //! The client's side of the queue of waiters, which `queue.lua` keeps on the server.
 //!
-//! A client subscribes to a private channel before it joins a lock's queue. So the server can call one waiter, and
-//! the number of receivers shows whether that waiter has exited.
+//! A client subscribes to a private channel before it joins a lock's queue. The server "calls" a single waiter by
+//! publishing on that channel. If the message has no receivers, the server knows that the waiter has exited.
 pub(crate) mod advisory;
 
 use std::fmt::Display;
@@ -17,11 +17,15 @@ use crate::connection::Connection;
 use crate::connection::subscription::Subscription;
 use crate::script::{Script, Word};
 
-/// How long a free lock is reserved for the waiter that was called. `TURN` in `queue.lua` is the same.
+/// The length of a turn: how long a free lock is reserved for the waiter that was called. `TURN` in `queue.lua` has the
+/// same value.
 pub(crate) const TURN: Duration = Duration::from_millis(120);
 
-/// How long after the alarm's last message every waiter checks. A turn can start up to `ALARM_INTERVAL` of `queue.lua`
-/// after that message, and the second waiter then has 20 ms to cancel the alarm.
+/// The time from the last message on the alarm channel until the alarm goes off, which makes every waiter check the
+/// lock.
+///
+/// This is the sum of three times. A turn can start up to `ALARM_INTERVAL` (see `queue.lua`) after that message. The
+/// turn lasts for `TURN`. After the turn, the second waiter has 20 ms to cancel the alarm.
 pub(crate) const ALARM: Duration = Duration::from_millis(220);
 
 /// How long a client works without the queue after the server has rejected it.
@@ -80,7 +84,10 @@ impl Queues {
         }
     }
 
-    /// Returns `None` if `request` fails or takes longer than a turn. Such a client would miss every turn.
+    /// Returns `None` if `request` fails or takes longer than a turn. A client whose requests are that slow would miss
+    /// every turn, so it should not queue.
+    ///
+    /// Any error other than an outage also suspends the queues.
     pub(crate) async fn within_turn<T>(&self, request: impl Future<Output = Result<T>>) -> Option<T> {
         let result = timeout(TURN, request).await.ok()?;
         if result.as_ref().is_err_and(|error| error.kind() != ErrorKind::Unavailable) {
@@ -89,7 +96,7 @@ impl Queues {
         result.ok()
     }
 
-    /// Stops using the queues for a while, so that a missing permission is not logged by the server for each request.
+    /// Stops using the queues for a while. Otherwise the server would log a missing permission for each request.
     pub(crate) fn suspend(&self) {
         *lock(&self.suspended_until) = Some(Instant::now() + SUSPENSION);
     }
@@ -97,8 +104,9 @@ impl Queues {
 
 /// The channels of a client's waiter for one lock.
 pub(crate) struct WaiterChannels {
+    /// The client's private channel, on which the server calls the waiter.
     pub(crate) own: String,
-    /// Shared by all waiters.
+    /// The channel of the alarm, which all waiters for the lock share.
     pub(crate) alarm: String,
 }
 
@@ -115,14 +123,15 @@ impl WaiterChannels {
         Ok(WaiterSubscriptions { own, alarm })
     }
 
-    /// Returns the messages so far, or `None` unless both channels are subscribed.
+    /// Returns the message counts, or `None` unless both channels are subscribed.
     pub(crate) fn received(&self, connection: &Connection) -> Option<MessageCounts> {
         let own = connection.channels().received(&self.own)?;
         let alarm = connection.channels().received(&self.alarm)?;
         Some(MessageCounts { calls: own.immediate, own: own.total, alarm: alarm.total })
     }
 
-    /// Returns whether the last message after the `earlier` ones has reserved the lock for this waiter.
+    /// Returns whether the waiter's own channel has received a message since the counts `earlier` were read, and its
+    /// latest message has reserved the lock for this waiter.
     pub(crate) fn has_announced_turn(&self, connection: &Connection, earlier: MessageCounts) -> bool {
         connection.channels().received(&self.own).is_some_and(|own| own.total > earlier.own && own.ends_with_turn)
     }
@@ -133,14 +142,16 @@ impl WaiterChannels {
 pub(crate) struct MessageCounts {
     /// The messages on the waiter's own channel, other than `standby`.
     pub(crate) calls: u64,
+    /// All messages on the waiter's own channel.
     pub(crate) own: u64,
+    /// All messages on the alarm channel.
     pub(crate) alarm: u64,
 }
 
-/// The scripts' ticket for a claim whose entry has to be searched for.
+/// The ticket argument for a claim whose ticket is unknown. The script then searches the queue for the claim's entry.
 pub(crate) const ANY_TICKET: &str = "any";
 
-/// The scripts' ticket for a claim without an entry.
+/// The ticket argument for a claim without a queue entry.
 pub(crate) const NO_TICKET: &str = "";
 
 /// Returns the claim's ticket as an argument of a script.
@@ -154,14 +165,17 @@ pub(crate) fn ticket_of(claim: &Claim) -> impl Display + Sync + '_ {
 /// The [`Place`] of a queued claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Position {
-    /// The score of its entry.
+    /// The score of the claim's entry in the queue's sorted set, which determines the order of the waiters.
     pub(crate) ticket: u64,
-    /// The messages that had arrived before the claim's last request. Its watch handles only later ones.
+    /// The message counts from just before the claim's last request. The claim's watch reacts only to later messages.
     pub(crate) received: MessageCounts,
-    /// Whether it also has to watch the lock's channel, on which clients without the queue publish a release.
+    /// Whether the claim also has to watch the lock's channel. Clients that do not use the queue publish a release only
+    /// there.
     pub(crate) watches_lock: bool,
+    /// Whether the queue's alarm was set at the time of the claim's last request.
     pub(crate) has_alarm: bool,
-    /// The highest token that it has seen, since the core does not raise `above` once a claim has a place.
+    /// The highest token that the claim has seen. It is stored here because lock-core stops raising `Claim::above` once
+    /// a claim has a place.
     pub(crate) above: u64,
 }
 

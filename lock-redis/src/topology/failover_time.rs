@@ -20,7 +20,7 @@ pub(crate) struct Failover {
     pub(crate) value: u32,
     /// How many replicas have to confirm an extension.
     pub(crate) required: u32,
-    /// How many replicas a primary has at least, if that is known.
+    /// The smallest number of replicas that any primary has, or `None` if it is unknown.
     pub(crate) replicas: Option<u32>,
 }
 
@@ -35,6 +35,7 @@ impl Failover {
             return Finding::warning("failover", found, RISK, remedy);
         }
         let found = format!("{found}, which fits in the TTL of {ttl:?}");
+        // A failover turns one replica into the primary, which leaves one replica fewer to confirm extensions.
         if required > 0 && replicas.is_some_and(|replicas| replicas <= required) {
             let found = format!("{found}, but leaves too few replicas for replicas={required}");
             let consequence = "holders lose their locks unless the old primary rejoins within that time";

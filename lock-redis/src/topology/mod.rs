@@ -19,7 +19,8 @@ use crate::watch::retry;
 
 /// The servers of one deployment.
 ///
-/// It never resends a request that may have run: a repeated force-release would end the next holder's grant.
+/// The router never resends a request that may have run, because a repeated force-release would end the next holder's
+/// grant.
 pub(crate) enum Router {
     Single(Server),
     Sentinel(Sentinels),

@@ -11,19 +11,19 @@ use crate::connection::dial::Announcer;
 use crate::error::RequestError;
 use crate::server::Server;
 
-/// The largest difference between clocks that passes, unless a tenth of the TTL is less. `lockctl run` kills its
-/// command that long before the lease expires.
+/// The largest difference between two clocks that passes the check. If a tenth of the TTL is smaller, that is the limit
+/// instead. The limit equals the margin by which `lockctl run` kills its command before the lease expires.
 const MAX_SKEW: Duration = Duration::from_secs(1);
 
 const CLOCK_RISK: &str = "a lock that moves to a server whose clock is ahead expires early, which allows two \
                           concurrent holders";
 
-/// The result for each server.
+/// The result of connecting to each server and reading its clock.
 pub(crate) struct Survey {
     readings: Vec<(Address, Reading)>,
 }
 
-/// The bounds of a server's time when the survey began, in microseconds.
+/// The earliest and the latest time that a server's clock can have shown when the survey began, in microseconds.
 struct TimeBounds {
     earliest: i128,
     latest: i128,
@@ -52,7 +52,8 @@ impl Survey {
         Self { readings: join_all(readings).await }
     }
 
-    /// Returns a warning if a server is unreachable. It starts with `found`, which describes the topology.
+    /// Returns a warning if a server is unreachable. The warning's text starts with `found`, which describes the
+    /// topology.
     pub(crate) fn unreachable(&self, found: &str, Announcer { name, settings }: Announcer) -> Option<Finding> {
         let error = self.readings.iter().find_map(|(_, reading)| match reading {
             Reading::Unreachable(error) => Some(error),
@@ -64,7 +65,7 @@ impl Survey {
             _ => format!("check the addresses that {name} announced; behind NAT or port mapping, {settings}"),
         };
         let message = error.to_string();
-        // The rest of the message is the remedy.
+        // Keep only the cause. The rest of the message is a remedy, and the finding has its own.
         let cause = message.split("; ").next().unwrap_or_default();
         Some(Finding::warning(
             "topology",
@@ -105,7 +106,8 @@ impl Survey {
     }
 }
 
-/// Limits a check's request, so that one unresponsive `server` does not use up the client's timeout.
+/// Runs a check's request with the time limit `limit`, so that one unresponsive `server` does not use up the client's
+/// timeout.
 pub(super) async fn within<T>(
     limit: Duration,
     server: impl Display,

@@ -28,6 +28,7 @@ pub(crate) async fn raise(connection: &Arc<Connection>, name: &LockName, to: u64
 }
 
 pub(crate) async fn clear(connection: &Arc<Connection>, name: &LockName) -> Result<()> {
+    // Without an argument, the script deletes the watermark.
     write(connection, name, &[]).await.map(drop)
 }
 

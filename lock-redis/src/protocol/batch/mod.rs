@@ -1,7 +1,8 @@
 //! Sends the requests that are ready at the same time as one script call.
 //!
-//! A batch handles only the common case, such as a free lock without waiters. Every other claim is then sent alone, as
-//! are all claims of a batch that the server rejects. So a claim never gets an error that another one has caused.
+//! A batch script handles only the common case, such as a free lock without waiters. Each claim that the script skips
+//! is then sent alone. If the server rejects the whole batch, all its claims are sent alone. So a claim never gets an
+//! error that another claim has caused.
 mod scripts;
 
 use std::collections::HashMap;
@@ -17,7 +18,8 @@ pub(crate) use self::scripts::Operation;
 use crate::connection::Connection;
 use crate::error::runtime_shut_down;
 
-/// The most claims in one call. The server runs nothing else meanwhile, and larger batches save little.
+/// The maximum number of claims in one script call. The server runs no other command during the call, and larger
+/// batches save little.
 const MAX_SIZE: usize = 64;
 
 /// The batches of one server that have not been sent yet.
@@ -62,7 +64,8 @@ impl Batches {
     fn join(&self, connection: &Arc<Connection>, group: Group, claim: &Claim) -> Option<oneshot::Receiver<Outcome>> {
         let mut open = lock(&self.open);
         let batch = match open.get(&group).and_then(Weak::upgrade) {
-            // `WAIT` confirms only what was sent on the caller's own connection.
+            // A claim joins only a batch on its own connection, because `WAIT` confirms only the writes of the
+            // connection that it is sent on.
             Some(batch) if Arc::ptr_eq(&batch.connection, connection) => batch,
             None if connection.is_idle() => return None,
             _ => {
@@ -72,7 +75,8 @@ impl Batches {
                     min_timeout: Mutex::default(),
                 });
                 open.insert(group, Arc::downgrade(&batch));
-                // In a task, since the other members depend on it even if this caller is cancelled.
+                // The batch is sent by its own task, since the other members depend on it even if this caller is
+                // cancelled.
                 tokio::spawn(self.clone().flush(Arc::clone(&batch), group));
                 batch
             }
@@ -90,12 +94,13 @@ impl Batches {
     }
 
     async fn flush(self, batch: Arc<Batch>, group: Group) {
-        // Lets the tasks that are ready run first. One yield can end before all of them have.
-        let mut previous = 0;
+        // Let the other tasks that are ready add their claims first. A single yield can return before all of those
+        // tasks have run, so keep yielding until the batch stops growing or is full.
+        let mut previous_size = 0;
         let mut size = 1;
-        while size > previous && size < MAX_SIZE {
+        while size > previous_size && size < MAX_SIZE {
             yield_now().await;
-            previous = size;
+            previous_size = size;
             size = lock(&batch.members).len();
         }
 
@@ -104,7 +109,7 @@ impl Batches {
             members.into_iter().map(|member| (member.claim, member.sender)).unzip();
         let scope = CallScope::with_min_timeout(*lock(&batch.min_timeout));
         let results = if claims.len() == 1 {
-            // Without a result, the claim is sent alone.
+            // A single claim needs no batch script. It gets no result here, so its caller sends it alone.
             Ok(Vec::new())
         } else {
             scope.run(scripts::run(&batch.connection, group.operation, group.has_queue, &claims)).await

@@ -18,14 +18,15 @@ static RELEASE: Lazy<Script> = script!("release.lua");
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Operation {
-    /// Its result is the token.
+    /// The result for a claim is its fencing token.
     Acquire,
-    /// Its result is the remaining time in milliseconds.
+    /// The result for a claim is the remaining time of its grant, in milliseconds.
     Extend,
     Release,
 }
 
-/// Returns a result for each claim, which is 0 if the script has not handled it. `claims` must not be empty.
+/// Returns a result for each claim. The result is 0 for a claim that the script has not handled. `claims` must not be
+/// empty.
 pub(super) async fn run(
     connection: &Arc<Connection>,
     operation: Operation,
@@ -100,7 +101,7 @@ fn write_release(command: &mut CommandWriter, keys: &Keys, has_queue: bool, clai
     }
 
     for claim in claims {
-        // The start of the lock's value, if the claim holds the lock.
+        // If the claim holds the lock, the lock's value starts with this text.
         command.push(format_args!("{} ", claim.owner));
     }
 }

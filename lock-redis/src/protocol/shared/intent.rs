@@ -1,6 +1,8 @@
-//! Blocks new readers for a waiting writer that has no queue entry, such as one behind a proxy.
+//! A writer's intent: a key that blocks new readers while the writer waits. A writer needs it only if it has no queue
+//! entry, for example behind a proxy.
 //!
-//! The intent has its own request, so that a lock without readers needs no other key or permission.
+//! The intent is set by a separate request, so that acquiring a lock without readers needs no additional key or
+//! permission.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +15,8 @@ use crate::script::{Script, Word, millis, script};
 
 static INTENT: Lazy<Script> = script!("intent.lua");
 
-/// How long an intent lasts without a request, at most. A waiter sends one at least every 2 s.
+/// The longest time that an intent lasts without being renewed. A waiter renews its intent with each request, and sends
+/// a request at least every 2 s.
 const LIFETIME: Duration = Duration::from_secs(6);
 
 /// The [`Place`] of a claim that may have an intent.
@@ -23,7 +26,7 @@ pub(crate) fn has_intent(claim: &Claim) -> bool {
     claim.place.as_ref().is_some_and(|place| place.as_bytes() == PLACE)
 }
 
-/// Returns the place that marks a claim for [`has_intent`].
+/// Returns the place to give a claim so that [`has_intent`] returns `true` for it.
 pub(crate) fn place() -> Place {
     Place::new(PLACE)
 }
@@ -43,7 +46,7 @@ pub(crate) async fn delete(connection: &Arc<Connection>, claim: &Claim) -> Resul
     send(connection, claim, &[&lock, &intent], &[&claim.owner]).await
 }
 
-/// Deletes the claim's intent, and rejects all further requests to set it.
+/// Deletes the claim's intent, and writes a tombstone so that no later request can set the intent again.
 pub(crate) async fn delete_with_tombstone(connection: &Arc<Connection>, claim: &Claim) -> Result<()> {
     let lock = connection.keys.lock(&claim.name);
     let intent = connection.keys.intent(&claim.name);

@@ -1,6 +1,7 @@
 //! The requests for the readers of a lock. `readers.lua` describes how they are stored.
 //!
-//! A script infers from the number of its keys which of the optional ones it has. Its header lists their order.
+//! Some keys of a script are optional. The script infers from the number of keys which ones were passed. The comment at
+//! the top of each script lists the order of its keys.
 pub(crate) mod intent;
 
 use std::sync::Arc;
@@ -35,7 +36,7 @@ static RELEASE: Lazy<Script> =
     script!("../../require_primary.lua", "../../queue/queue.lua", "readers.lua", "release.lua");
 static CHECK: Lazy<Script> = script!("../../queue/queue.lua", "readers.lua", "check.lua");
 
-/// Requests a reader's grant. The arguments and the response are those of an exclusive claim.
+/// Requests a reader's grant. The arguments and the response have the same format as for an exclusive claim.
 pub(super) async fn acquire(
     queues: &Queues,
     connection: &Arc<Connection>,
@@ -56,7 +57,7 @@ pub(super) async fn acquire(
     ACQUIRE.run(queues, connection, claim, keys, args).await
 }
 
-/// Extends a reader's grant. The response is that of an exclusive claim.
+/// Extends a reader's grant. The response has the same format as for an exclusive claim.
 pub(super) async fn extend(connection: &Arc<Connection>, claim: &Claim) -> Result<Value> {
     let keys: [Word<'_>; 2] = [&connection.keys.lock(&claim.name), &connection.keys.readers(&claim.name)];
     connection.run(&EXTEND, &keys, &[&claim.owner, &millis(claim.ttl)], stall_timeout_for(claim.ttl)).await
@@ -102,7 +103,8 @@ pub(super) async fn force_release(
     queues.run(connection, &RELEASE, keys, &[&owner, &NO_TICKET], STALL_TIMEOUT).await
 }
 
-/// Like [`force_release`], but uses only the keys that exist with the grant, and so calls no waiter.
+/// Like [`force_release`], but uses only the two keys that store the grant. Without the queue's keys, it calls no
+/// waiter.
 pub(super) async fn delete_grant(
     queues: &Queues,
     connection: &Arc<Connection>,

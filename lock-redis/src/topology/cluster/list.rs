@@ -1,4 +1,4 @@
-//! Lists the locks or the watermarks of all primaries, or fails.
+//! Lists the locks or the watermarks of all primaries. Fails if the list could be incomplete.
 //!
 //! `SCAN` covers one node, and misses keys that arrive or leave meanwhile. So the result counts only if each slot has
 //! stayed on one node throughout that node's scan.
@@ -60,7 +60,7 @@ async fn served_slots(node: &Node, used: &RangeInclusive<u16>) -> Result<Vec<Ran
     if let Some(slot) = own.migrating.iter().find(|slot| used.contains(slot)) {
         return Err(incomplete(&format!("slot {slot} is migrating")).in_context(node.server.address()));
     }
-    // An isolated node would still respond to SCAN.
+    // An isolated node still responds to SCAN, but another node might have replaced it and have newer keys.
     if own.is_isolated {
         return Err(incomplete("the node cannot reach a majority of the primaries").in_context(node.server.address()));
     }

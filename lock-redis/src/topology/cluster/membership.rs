@@ -1,8 +1,8 @@
 //! Recognizes the nodes of one cluster, whatever their addresses are.
 //!
-//! A cluster has no ID, and an address can be reused by a node of another one. Node IDs are random, so a node is in the
-//! cluster if it reports a known ID. A node's own ID proves little, because the node keeps it when it is moved to
-//! another cluster.
+//! A cluster has no ID, and an address can be reused by a node of another cluster. Node IDs are random, so a node is in
+//! the cluster if it reports the ID of a known member. A node's own ID proves little, because the node keeps that ID
+//! when it is moved to another cluster.
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use redis::Value;
 use super::responses::{SlotRange, slot_ranges};
 use crate::connection::Connection;
 
-/// The IDs and addresses of a cluster's primaries and replicas. Without any, the cluster is not known yet.
+/// The IDs and addresses of a cluster's primaries and replicas. It is empty while the cluster is not known yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Members {
     by_id: Arc<BTreeMap<String, Address>>,
@@ -43,7 +43,8 @@ impl Members {
         ranges.iter().flat_map(|range| &range.node_ids).any(|id| self.by_id.contains_key(id))
     }
 
-    /// Returns whether the node at `address` is in this cluster if it reports `id`.
+    /// Given that the node at `address` has reported the node ID `id`, returns whether that proves the node to be in
+    /// this cluster.
     fn is_proof(&self, id: &str, address: &Address) -> bool {
         let Some(known_address) = self.by_id.get(id) else { return false };
         let is_id_of_another_node = known_address != address;
@@ -54,7 +55,8 @@ impl Members {
     /// Returns the slots as the node at `address` knows them, or fails if it is not in this cluster.
     pub(super) async fn read_slots(&self, connection: &Arc<Connection>, address: &Address) -> Result<Vec<SlotRange>> {
         let response: Vec<Vec<Value>> = match connection.query(redis::cmd("CLUSTER").arg("SLOTS")).await {
-            // The URL is not at fault if the address has led to a node before.
+            // The server is not a cluster node. But the client has reached the cluster before, so the URL is not at
+            // fault, and the error counts as an outage.
             Err(error) if error.kind() == ErrorKind::InvalidConfig && !self.is_empty() => {
                 return Err(Error::new(ErrorKind::Unavailable, "the server is not a cluster node"));
             }
@@ -69,7 +71,8 @@ impl Members {
             return Ok(ranges);
         }
 
-        // CLUSTER NODES also lists a failed primary, and one that has given up its slots.
+        // CLUSTER SLOTS has proved nothing. Try CLUSTER NODES, which also lists failed primaries, and primaries that
+        // have given up their slots.
         let nodes: String = connection.query(redis::cmd("CLUSTER").arg("NODES")).await.unwrap_or_default();
         if nodes.lines().filter_map(|line| line.split(' ').next()).any(|id| self.is_proof(id, address)) {
             return Ok(ranges);

@@ -23,10 +23,11 @@ use crate::hash_slot::slot_of;
 use crate::protocol::GrantFilter;
 use crate::server::Server;
 
-/// The most nodes that one request is sent to. Nodes can redirect to each other while they disagree.
+/// The maximum number of times that one request is sent. The limit is needed because nodes that disagree about a slot
+/// can redirect to each other endlessly.
 const ATTEMPTS: usize = 5;
 
-/// How long a failed request waits for new slots, to continue on another primary.
+/// How long a failed request waits for a refresh of the slot map, which might name another primary to try.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The nodes of one cluster.
@@ -86,8 +87,11 @@ impl Cluster {
         }
     }
 
-    /// Releases a claim. While its slot migrates, only the grant's keys can be used. If the claim needs a tombstone or
-    /// has a place, the error then makes the client retry.
+    /// Releases a claim.
+    ///
+    /// While the lock's slot migrates, only the keys that store the grant can be used, so this just deletes the grant.
+    /// That is not enough for a claim that needs a tombstone or has a place. Such a claim still gets the original
+    /// error, which makes the client retry the release.
     pub(crate) async fn release(&self, claim: &Claim) -> Result<Release> {
         match self.on_server_of(&claim.name, async |server| server.requests().await?.release(claim).await).await {
             Err(error) if responses::is_try_again(&error) => {
@@ -141,15 +145,16 @@ impl Cluster {
     }
 }
 
-/// Returns whether `error` may mean that another node than `server` serves the request's slot.
+/// Returns whether `error` might mean that the request's slot is served by a node other than `server`.
 fn may_be_misrouted(error: &Error, server: &Server) -> bool {
     if error.retry_after().is_some() {
-        // The owner of the slot is in its lock delay.
+        // Only a lock delay sets `retry_after`. So `server` does own the slot, and its lock delay is running.
         return false;
     }
     if error.kind() == ErrorKind::Unavailable && !responses::is_try_again(error) {
         return true;
     }
-    // A server that has rejected the connection may have been given the address of a removed node.
+    // If the server has rejected the connection, it might be an unrelated server that has taken over the address of a
+    // removed node.
     error.had_no_effect() && server.needs_connection()
 }

@@ -18,7 +18,8 @@ use crate::server::Server;
 /// How often an overdue request checks for a failover.
 const FAILOVER_CHECK: Duration = Duration::from_millis(500);
 
-/// How long a node can go unused before it is checked again. It keeps its connections if it joins another cluster.
+/// How long a node can go unused before the client checks again that it is still in the cluster. The check is needed
+/// because a node keeps its connections open when it joins another cluster.
 const IDLE_TIME: Duration = Duration::from_secs(15);
 
 pub(super) const ANNOUNCER: Announcer =
@@ -40,7 +41,7 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// `refresh` is called at intervals while a request to this node is overdue.
+    /// Creates a node. While a request to it is overdue, `refresh` is called at intervals to detect a failover.
     pub(super) fn new(
         address: Address,
         is_seed: bool,
@@ -64,10 +65,12 @@ impl Node {
         Self { address, server, importer, cluster, last_served, idle_check: tokio::sync::Mutex::default(), is_replaced }
     }
 
-    /// Runs `request` on `server`, which is one of this node's, if the node is still in the cluster.
+    /// Runs `request` on `server`, which must be this node's `server` or `importer`. If the node has been idle, first
+    /// checks that it is still in the cluster.
     pub(super) async fn run<T>(&self, server: &Server, request: impl AsyncFnOnce(&Server) -> Result<T>) -> Result<T> {
         let now = Clock::system().now();
-        // A new connection has its own check.
+        // A new connection checks the node's cluster when it is opened, so only an existing connection needs this
+        // check.
         if self.is_idle(now) && !server.needs_connection() {
             Box::pin(self.check_after_idling(now)).await.map_err(Error::without_effect)?;
         }
@@ -94,7 +97,8 @@ impl Node {
         *last = sent.max(*last);
     }
 
-    /// From now on, the node is used only if it is in this cluster.
+    /// Sets the cluster that the node must belong to. From now on, the node is used only if it is in the cluster of
+    /// `members`.
     pub(super) fn set_cluster(&self, members: &Members) {
         lock(&self.cluster).clone_from(members);
     }

@@ -29,7 +29,8 @@ const NODE_TIMEOUT: &str = "cluster-node-timeout";
 
 /// Checks each primary. A full preflight also checks the topology.
 ///
-/// A quick preflight only warns about unavailable primaries if another one passes, so that its locks remain usable.
+/// If at least one primary passes a quick preflight, an unavailable primary causes only a warning. So the locks on the
+/// working primaries remain usable.
 pub(crate) async fn findings(
     map: &Arc<SlotMap>,
     ttl: Duration,
@@ -112,7 +113,8 @@ impl MergedFinding {
         self.finding.check == other.check && self.finding.found == other.found
     }
 
-    /// Prefixes the finding with its primaries, unless it already names them. The cluster has `count` primaries.
+    /// Prefixes the finding with the addresses of its primaries, unless its text already contains them. `count` is the
+    /// total number of primaries.
     fn into_labelled(self, count: usize) -> Finding {
         let Self { mut finding, addresses } = self;
         let label =
@@ -225,7 +227,8 @@ fn shards(primaries: &[Arc<Node>], counts: &[Option<u32>]) -> Finding {
     Finding::note("topology", format!("{found}; no replica for {}", list(&alone)), "these shards cannot fail over")
 }
 
-/// Checks for migrations, and for the commands that only they and `list` need.
+/// Checks whether a slot is migrating. Also checks two commands that no other check sends: `ASKING`, which a holder
+/// needs during a migration, and `CLUSTER NODES`, which listing locks needs.
 async fn resharding(primaries: &[Arc<Node>], limit: Duration) -> Finding {
     let check = async |node: &Node| {
         let connection = node.importer.connection().await?;
@@ -253,7 +256,7 @@ async fn resharding(primaries: &[Arc<Node>], limit: Duration) -> Finding {
     }
 }
 
-/// Returns the longest timeout of any primary, in milliseconds.
+/// Returns the longest `cluster-node-timeout` of any primary, in milliseconds.
 async fn node_timeout(primaries: &[Arc<Node>], limit: Duration) -> Option<u32> {
     let read = async |node: &Node| node.query::<HashMap<String, u32>>(&["CONFIG", "GET", NODE_TIMEOUT]).await;
     let settings = join_all(primaries.iter().map(|node| within(limit, node.server.address(), read(node)))).await;
@@ -265,7 +268,8 @@ fn failover(node_timeout: Option<u32>, required: u32, replicas: Option<u32>, ttl
         let found = format!("not checked: CONFIG GET does not report {NODE_TIMEOUT}");
         return Finding::note("failover", found, failover_time::RISK);
     };
-    // A node may be pinged only half a timeout after its last response.
+    // Detecting a failure takes up to one and a half timeouts. Up to half a timeout can pass between a node's last
+    // response and the next ping, and that ping then has to time out.
     let promotion = Duration::from_millis(millis.into()) * 3 / 2 + ELECTION;
     Failover { promotion, setting: NODE_TIMEOUT, value: millis, required, replicas }.finding(ttl)
 }

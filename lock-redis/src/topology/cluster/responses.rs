@@ -78,7 +78,10 @@ impl ListedNode {
     }
 }
 
-/// An empty host is that of the responding node, as behind a load balancer. `?` is a host name that was not announced.
+/// Returns the address that a node has reported, or `None` if it is unusable.
+///
+/// An empty `host` stands for the host of `responder`, as is usual behind a load balancer. The host `?` means that no
+/// host name was announced.
 fn address(host: &str, port: u16, responder: &Address) -> Option<Address> {
     let host = if host.is_empty() { &responder.host } else { host };
     if host == "?" || port == 0 { None } else { Some(Address::from((host, port))) }
@@ -92,12 +95,13 @@ fn text(value: &Value) -> String {
     redis::from_redis_value_ref(value).unwrap_or_default()
 }
 
-/// A response that rejects a request, before any of it has run, because of where its slot is.
+/// A response that sends a request to another node, because the request's slot is on that node. No part of the request
+/// has run.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Redirect {
-    /// The slot belongs to this node.
+    /// The slot belongs to the node at this address.
     Moved(Address),
-    /// The slot is migrating to this node, which gets only this request.
+    /// The slot is migrating to the node at this address. The redirect applies only to the current request.
     Ask(Address),
 }
 
@@ -118,12 +122,14 @@ impl Redirect {
     }
 }
 
-/// Returns whether a request was rejected because its slot is migrating, and neither node has all of its keys.
+/// Returns whether a request was rejected because its slot is migrating, and neither of the two nodes has all of the
+/// request's keys.
 pub(super) fn is_try_again(error: &Error) -> bool {
     redis_source(error).is_some_and(|response| response.code() == Some("TRYAGAIN"))
 }
 
-/// Returns the working nodes in a response to `CLUSTER NODES` that `ranges` omits: empty primaries and new replicas.
+/// Returns the working nodes that `response` lists and `ranges` omits. These are primaries without slots, and new
+/// replicas. `response` is a response to `CLUSTER NODES`.
 pub(super) fn nodes_without_slots(response: &str, ranges: &[SlotRange]) -> Vec<Address> {
     let uses_host_names = ranges.iter().any(|range| range.primary.host.parse::<IpAddr>().is_err());
     let parse = |line: &str| {
@@ -144,13 +150,15 @@ pub(super) fn nodes_without_slots(response: &str, ranges: &[SlotRange]) -> Vec<A
     response.lines().filter_map(parse).collect()
 }
 
-/// What a node reports about itself. Only the two nodes of a migration know about it.
+/// What a node reports about its own slots. Each node has to be asked itself, because a migration is known only to the
+/// two nodes that take part in it.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct OwnSlots {
     pub(super) served: Vec<RangeInclusive<u16>>,
-    /// The slots that it is importing or exporting.
+    /// The slots that the node is importing or exporting.
     pub(super) migrating: Vec<u16>,
-    /// Whether it cannot reach a majority of the primaries, which may have replaced it.
+    /// Whether the node is partitioned from the majority of the primaries. If so, that majority might have replaced the
+    /// node.
     pub(super) is_isolated: bool,
 }
 
@@ -161,13 +169,14 @@ impl OwnSlots {
         let has_flag = |node: &[&str], wanted: &[&str]| {
             node.get(FLAGS_FIELD).is_some_and(|flags| flags.split(',').any(|flag| wanted.contains(&flag)))
         };
+        // Only the line of a primary that serves slots has slot fields.
         let primaries = nodes.iter().filter(|node| node.len() > FIRST_SLOT_FIELD);
         let reachable = primaries.clone().filter(|node| !has_flag(node, &["fail", "fail?"])).count();
         let mut own = Self { is_isolated: reachable <= primaries.count() / 2, ..Self::default() };
 
         let myself = nodes.iter().find(|node| has_flag(node, &["myself"]))?;
         for field in myself.iter().skip(FIRST_SLOT_FIELD) {
-            // `7`, `7-9`, `[7->-ID]` or `[7-<-ID]`.
+            // A field is a slot (`7`), a range (`7-9`), an exported slot (`[7->-ID]`) or an imported slot (`[7-<-ID]`).
             let (first, last) = field.split_once('-').unwrap_or((field, field));
             match first.strip_prefix('[') {
                 Some(slot) => own.migrating.push(slot.parse().ok()?),

@@ -31,7 +31,8 @@ impl Agreement {
     }
 }
 
-/// Finds the cluster for a new client, or for one that no longer recognizes a node of its `previous` cluster.
+/// Finds the cluster that the client should use. This is needed by a new client, and by a client that can no longer
+/// reach any node that it recognizes from its `previous` cluster.
 pub(super) async fn discover(
     seeds: &[Address],
     previous: &Members,
@@ -40,9 +41,11 @@ pub(super) async fn discover(
 ) -> Result<Agreement> {
     let error = match agreement(&Vec::from_iter(seeds.iter().map(&new_node)), limit).await {
         Ok(found) => {
-            // Addresses that have been reused are no reason to change the cluster, unless most seeds have.
-            let are_reused = found.nodes.iter().all(|node| previous.addresses().any(|known| *known == node.address));
-            if !are_reused || previous.is_in(&found.ranges) || found.is_majority_of(seeds.len()) {
+            // If a different cluster responds only at addresses of the previous one, those addresses might just have
+            // been reused. The client then moves to that cluster only if most seeds belong to it.
+            let are_previous_addresses =
+                found.nodes.iter().all(|node| previous.addresses().any(|known| *known == node.address));
+            if !are_previous_addresses || previous.is_in(&found.ranges) || found.is_majority_of(seeds.len()) {
                 return Ok(found);
             }
             other_cluster(format!("no known node responds, and {} belongs to another cluster", found.first_address()))
@@ -50,7 +53,9 @@ pub(super) async fn discover(
         Err(error) => error,
     };
 
-    // The only surviving node of the previous cluster cannot report the ID of another, so here its own ID is enough.
+    // The seeds have not identified a cluster, so try the nodes of the previous one. A node normally proves its
+    // membership by reporting the ID of another known node. The only survivor of a cluster cannot do that, so here a
+    // node's own ID is enough.
     let survivors = agreement(&Vec::from_iter(previous.addresses().map(new_node)), limit).await;
     match survivors {
         Ok(found) if previous.is_in(&found.ranges) => Ok(found),
@@ -95,7 +100,8 @@ async fn agreement(seeds: &[Arc<Node>], limit: Duration) -> Result<Agreement> {
     Ok(best)
 }
 
-/// Returns one error for a query that failed on every node. It is retryable unless a majority rejected the client.
+/// Returns one error for a query that failed on every node. The error is retryable unless a majority of the nodes
+/// rejected the client.
 pub(super) fn combine(errors: &[Error]) -> Error {
     let rejections = Vec::from_iter(errors.iter().filter(|error| error.kind() != ErrorKind::Unavailable));
     if errors.is_empty() {

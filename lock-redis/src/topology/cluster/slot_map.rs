@@ -19,7 +19,7 @@ use crate::connection::dial::Dialer;
 use crate::error::runtime_shut_down;
 use crate::hash_slot::{SLOTS, hash_tag, intersection, slot_of};
 
-/// The shortest time between two refreshes, however many requests fail.
+/// The shortest time between two refreshes, no matter how many requests fail.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a refresh waits for one node before it also queries the next.
@@ -28,7 +28,8 @@ const NODE_DELAY: Duration = Duration::from_millis(250);
 /// The result of a refresh, or `None` while it is in progress. Its task ends when the last receiver is dropped.
 type Refresh = watch::Receiver<Option<Result<Arc<[SlotRange]>>>>;
 
-/// A cache: a node rejects a request for a slot that it does not serve, so a stale entry only causes a redirect.
+/// A cache of the primary that serves each slot. A stale entry is harmless: a node rejects a request for a slot that it
+/// does not serve, and redirects the client.
 pub(crate) struct SlotMap {
     /// The template for the dialer of each node.
     pub(crate) dialer: Dialer,
@@ -39,7 +40,8 @@ pub(crate) struct SlotMap {
 /// A primary that can have locks.
 pub(super) struct Primary {
     pub(super) node: Arc<Node>,
-    /// The slot that is the least likely to be migrating, since resharding usually begins with the first.
+    /// The primary's highest slot that can have locks. It is the least likely to be migrating, since resharding usually
+    /// begins with a primary's lowest slot.
     pub(super) last_slot: u16,
 }
 
@@ -65,9 +67,9 @@ impl LastRefresh {
 struct State {
     /// The result of the last successful refresh, in the order of the slots.
     assignments: Vec<Assignment>,
-    /// The nodes in that result.
+    /// The nodes that the last successful refresh has reported.
     members: Members,
-    /// The redirects since then.
+    /// The new owner of each slot that a `MOVED` redirect has reported since that refresh.
     moved: BTreeMap<u16, Arc<Node>>,
     /// The primaries, and the nodes that were used since the last refresh.
     nodes: Vec<Arc<Node>>,
@@ -123,7 +125,8 @@ impl SlotMap {
         Arc::new(Node::new(address.clone(), self.seeds.contains(address), &self.dialer, refresh))
     }
 
-    /// Returns the slots that can have locks: all, or that of the prefix's hash tag.
+    /// Returns the slots that can have locks. If the prefix has a hash tag, that is only the tag's slot. Otherwise it
+    /// is all slots.
     pub(super) fn used_slots(&self) -> RangeInclusive<u16> {
         let prefix = &self.dialer.config.prefix;
         if hash_tag(prefix).is_none() {
@@ -195,21 +198,24 @@ impl SlotMap {
             tokio::select! {
                 biased;
                 () = sender.closed() => {}
-                result = map.update() => drop(sender.send_replace(Some(result))),
+                result = map.update() => {
+                    sender.send_replace(Some(result));
+                }
             }
         });
         state.last_refresh = Some(LastRefresh { start, result: refresh.clone() });
         refresh
     }
 
-    /// Reads the slots from a node of the known cluster. If only nodes of another cluster respond, starts over from the
-    /// seeds.
+    /// Reads the slots from a node of the known cluster. If no such node responds, but a node of another cluster does,
+    /// starts over from the seeds.
     async fn update(self: &Arc<Self>) -> Result<Arc<[SlotRange]>> {
         let members = lock(&self.state).members.clone();
         if !members.is_empty() {
             match self.query_nodes().await {
                 Ok(ranges) => return Ok(self.apply(ranges)),
                 Err(errors) if !errors.iter().any(is_other_cluster) => return Err(seeds::combine(&errors)),
+                // A known address now leads to another cluster, so continue with the seeds.
                 Err(_) => {}
             }
         }
@@ -241,8 +247,8 @@ impl SlotMap {
         }
     }
 
-    /// Returns the primaries, their replicas and the seeds. Another primary comes first each time, because a
-    /// partitioned one keeps responding with stale slots.
+    /// Returns the nodes to query, in order: the primaries, their replicas and the seeds. Each call rotates the
+    /// primaries so that a different one comes first, because a partitioned primary keeps responding with stale slots.
     fn candidates(&self) -> Vec<Address> {
         let mut state = lock(&self.state);
         state.refreshes = state.refreshes.wrapping_add(1);
@@ -255,7 +261,7 @@ impl SlotMap {
         distinct(primaries.iter().chain(replicas).chain(&self.seeds))
     }
 
-    /// Replaces the cached slots with the `reported` ones, and returns those.
+    /// Replaces the cached slots with the `reported` ones, and returns `reported`.
     fn apply(self: &Arc<Self>, reported: Vec<SlotRange>) -> Arc<[SlotRange]> {
         let state = &mut *lock(&self.state);
         state.members = Members::of(&reported);

@@ -18,7 +18,8 @@ use crate::connection::subscription::Subscription;
 use crate::connection::{Connection, role};
 use crate::server::Server;
 
-/// The time between two requests for the primary, and between two attempts to connect.
+/// The interval at which the client asks a sentinel which server is the primary. It is also the time between two
+/// attempts to connect to the sentinel.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The events after which a sentinel names another primary. The sentinel that leads a failover publishes
@@ -54,7 +55,8 @@ impl Primary {
         self.address == other.address || has_same_run_id
     }
 
-    /// Returns whether both are servers of one deployment, or `None` if a sentinel has not listed its servers.
+    /// Returns whether the two primaries belong to the same deployment. Returns `None` if that is unknown, because a
+    /// sentinel has not listed its servers.
     pub(super) fn is_related(&self, other: &Self) -> Option<bool> {
         if self.lists(&other.address) || other.lists(&self.address) {
             Some(true)
@@ -70,7 +72,8 @@ impl Primary {
     }
 }
 
-/// The values that change when a service's list of servers may have changed.
+/// A summary of a service's state. When it changes, the service's list of servers might have changed too, and is read
+/// again.
 #[derive(PartialEq)]
 struct ServiceVersion {
     primary: Address,
@@ -78,7 +81,8 @@ struct ServiceVersion {
     replica_count: Option<usize>,
 }
 
-/// The subscriptions to a sentinel's events. One that the ACL denies is `None`, and polling then detects a failover.
+/// The subscriptions to a sentinel's events. A subscription that the ACL denies is `None`. The client then detects a
+/// failover by polling.
 struct FailoverEvents {
     switch: Option<Subscription>,
     promotion: Option<Subscription>,
@@ -118,7 +122,8 @@ impl Sentinel {
         self.server.close();
     }
 
-    /// Reports the primary after each failover event and at intervals, and reports each failure. It never returns.
+    /// Calls `report` with the primary that the sentinel names, after each failover event and at intervals. Also calls
+    /// `report` with each error. Never returns.
     pub(super) async fn follow(&self, report: impl Fn(Result<Primary>)) {
         loop {
             if let Err(error) = self.follow_connection(&report).await {
@@ -179,8 +184,9 @@ impl Sentinel {
     /// Returns the primary that the sentinel names, and its response to `SENTINEL MASTER`.
     async fn primary(&self, connection: &Arc<Connection>) -> Result<(Primary, Fields)> {
         let read_at = Clock::system().now();
-        // The epoch is read first, so that it is never newer than the address. During a failover, this response can
-        // have the new epoch and the old address.
+        // The epoch (from MASTER) is read before the address, so that the epoch is never newer than the address. The
+        // address needs its own request, because during a failover the response to MASTER can combine the new epoch
+        // with the old address.
         let service: Result<Fields> = self.query(connection, "MASTER").await;
         let address: Option<(String, u16)> = self.query(connection, "GET-MASTER-ADDR-BY-NAME").await?;
         let Some(address) = address else { return Err(self.unknown_service(connection).await) };
@@ -235,7 +241,8 @@ pub(super) fn address_of(instance: &Fields) -> Address {
     (text(instance, "ip"), number(instance, "port").unwrap_or(0)).into()
 }
 
-/// Returns `None` if the sentinel has not reached the server yet.
+/// Returns the run ID that the sentinel has seen on a server, and when it saw it. Returns `None` if the sentinel has
+/// not reached the server yet.
 pub(super) fn sighting(instance: &Fields, read_at: BootTime) -> Option<Sighting> {
     let run_id = instance.get("runid").filter(|id| !id.is_empty())?.clone();
     let age = Duration::from_millis(number(instance, "info-refresh")?);

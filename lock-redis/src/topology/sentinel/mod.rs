@@ -1,7 +1,8 @@
 //! Follows the primary of a service that Redis Sentinel monitors.
 //!
 //! The old primary cannot be relied on to report a failover: after `SENTINEL FAILOVER` it calls itself the primary and
-//! accepts writes for about 10 s. So a task stays connected to every sentinel, and switches when they name another.
+//! accepts writes for about 10 s. So a task stays connected to every sentinel, and switches servers when the sentinels
+//! name a new primary.
 mod client;
 mod identity;
 mod preflight;
@@ -37,7 +38,8 @@ pub(crate) struct Sentinels {
     sentinels: Arc<[Sentinel]>,
     /// How many replicas the sentinels know, including those that are disconnected.
     known_replicas: Arc<AtomicUsize>,
-    /// The task that updates it ends when the last receiver is dropped.
+    /// Receives the current primary from the task that follows the sentinels. That task ends when the last receiver is
+    /// dropped.
     discovery: Mutex<Option<watch::Receiver<Discovery>>>,
 }
 
@@ -66,7 +68,8 @@ impl Sentinels {
         }
     }
 
-    /// Watches on the primary, until a failover at the latest. Fails if no primary is found.
+    /// Waits on the current primary until `what` may have occurred. A failover also ends the wait. Fails if no primary
+    /// is found.
     pub(crate) async fn watch(&self, claim: &Claim, what: Watching) -> Result<()> {
         let watched = self.on_primary(async |server| {
             retry(what, || server.try_watch(claim, what)).await;
@@ -169,8 +172,11 @@ async fn follow(
     }
 }
 
-/// Returns only if no primary is found. Once there is one, it stays in use even if all sentinels fail, but not while
-/// they contradict each other.
+/// Publishes the primary to `discovery` whenever the sentinels' reports change it. Returns only if the first search
+/// finds no primary.
+///
+/// Once a primary has been found, it stays in use even if all sentinels fail. While the sentinels contradict each
+/// other, an error is published in its place.
 async fn publish_primaries(
     mut reports: watch::Receiver<Reports>,
     dialer: &Dialer,
@@ -179,7 +185,8 @@ async fn publish_primaries(
 ) -> Error {
     let mut current: Option<Primary> = None;
     loop {
-        // A new client does not trust the first report alone, if others arrive in time.
+        // A new client does not trust the first report alone. It waits a limited time for the other sentinels to
+        // report.
         if discovery.borrow().is_none() && reports.borrow().have_a_primary() {
             let _ = timeout(dialer.majority_timeout(), reports.wait_for(Reports::are_sufficient)).await;
         }
@@ -188,8 +195,9 @@ async fn publish_primaries(
         let is_published = matches!(*discovery.borrow(), Some(Ok(_)));
         match chosen {
             Ok(Some(primary)) => {
-                let servers = primary.servers.as_ref().map_or(0, Vec::len);
-                known_replicas.store(servers.saturating_sub(1), Ordering::Relaxed);
+                // The list of servers includes the primary.
+                let server_count = primary.servers.as_ref().map_or(0, Vec::len);
+                known_replicas.store(server_count.saturating_sub(1), Ordering::Relaxed);
                 if !is_published || current.is_none_or(|current| current.address != primary.address) {
                     discovery.send_replace(Some(Ok(server_at(&primary.address, dialer, reports.clone()))));
                 }

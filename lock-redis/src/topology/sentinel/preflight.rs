@@ -13,11 +13,12 @@ use crate::server::Server;
 use crate::topology::failover_time::{self, Failover};
 use crate::topology::survey::{Survey, within};
 
-/// How long the sentinels need after `down-after-milliseconds`. Detection, agreement and promotion each take up to one
-/// of their 1 s periods.
+/// How long the sentinels need to promote a replica once `down-after-milliseconds` has passed. The sentinels work in
+/// periods of 1 s, and detection, agreement and promotion each take up to one period.
 const ELECTION: Duration = Duration::from_secs(3);
 
-/// Checks the sentinels and the topology. Returns no findings if there is no `primary`, which the caller reports.
+/// Checks the sentinels and the topology. Returns no findings if `primary` resolves to an error, because the caller
+/// reports that error.
 pub(super) async fn findings(
     sentinels: &[Sentinel],
     dialer: &Dialer,
@@ -39,7 +40,8 @@ pub(super) async fn findings(
         }
     }
 
-    // The checks use the most recent view among those that name the client's primary, or else among all.
+    // The checks use the view with the highest epoch among those that name the client's primary. If no view names that
+    // primary, they use the view with the highest epoch overall.
     let is_followed = |view: &View| match &primary.config().endpoint {
         Endpoint::Tcp { server, .. } => *server == view.primary.address,
         _ => false,
@@ -71,7 +73,8 @@ pub(super) async fn findings(
     findings
 }
 
-/// Notes if the `required` confirmations do not cover the `known` replicas. The primary lists only connected ones.
+/// Returns a note if fewer confirmations are `required` than there are replicas `known` to the sentinels. The check of
+/// the primary can miss this, because a primary lists only its connected replicas.
 pub(super) fn coverage(required: u32, known: usize) -> Option<Finding> {
     if required == 0 || required as usize >= known {
         return None;
@@ -101,12 +104,13 @@ async fn survey(primary: &Server, view: &View, dialer: &Dialer, limit: Duration)
     Survey::run(&servers, limit).await
 }
 
+/// Checks that enough sentinels are up for a failover, and reports the `problems` of individual sentinels.
 fn agreement(responding: usize, problems: &[String], view: &View) -> Finding {
     let known = number(&view.service, "num-other-sentinels").unwrap_or(0_usize) + 1;
     let quorum: usize = number(&view.service, "quorum").unwrap_or(1);
     let down = view.peers.iter().flatten().filter(|peer| is_down(peer)).count();
     let found = format!("{responding} responded, of {known} that monitor the service with a quorum of {quorum}");
-    // The leader of a failover needs the votes of both a majority and the quorum.
+    // The sentinel that leads a failover needs a majority of the votes, and also at least `quorum` votes.
     let needed = quorum.max(known / 2 + 1);
     if known.saturating_sub(down) < needed {
         let mut parts = vec![format!("{found}; {down} are down")];
@@ -187,7 +191,8 @@ fn describe(replica: &Fields) -> String {
     format!("replica {}{remark}", address_of(replica))
 }
 
-/// `required` is the number of replicas that have to confirm an extension.
+/// Checks whether a holder with this `ttl` can outlast a failover. `required` is the number of replicas that have to
+/// confirm an extension.
 fn failover(down_after_ms: Option<u32>, ttl: Duration, required: u32, view: &View) -> Finding {
     let Some(down_after_ms) = down_after_ms else {
         let found = "not checked: the sentinels omit down-after-milliseconds";
@@ -209,7 +214,7 @@ mod tests {
         text.split(' ').filter_map(|pair| pair.split_once('=')).map(|(a, b)| (a.into(), b.into())).collect()
     }
 
-    /// `others` are both the replicas and the other sentinels.
+    /// Builds a view. `others` serves both as its list of replicas and as its list of other sentinels.
     fn view(service: &str, others: &[&str]) -> View {
         let listed = || Ok(others.iter().copied().map(fields).collect());
         let primary = Primary { address: ("a", 1).into(), epoch: 0, sighting: None, servers: None };

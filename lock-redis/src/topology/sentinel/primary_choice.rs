@@ -25,13 +25,14 @@ impl Report {
     }
 }
 
-/// Orders the candidates for the primary. Each field breaks a tie in those before it.
+/// Orders the candidates for the primary. The fields are compared from top to bottom, so a later field only breaks a
+/// tie.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     epoch: u64,
     /// The votes of the sentinels that respond.
     live_votes: usize,
-    /// Also includes the last votes of the sentinels that have failed.
+    /// The live votes, plus the last vote of each sentinel that has failed since.
     all_votes: usize,
     is_current: bool,
 }
@@ -62,12 +63,13 @@ impl Reports {
 
     /// Returns the primary to use, `None` to keep `current`, or an error if none can be trusted.
     ///
-    /// Each failover increases the epoch, so the highest one wins, as it does among the sentinels. Within an epoch, a
-    /// primary needs more votes than any other. A sentinel that has failed keeps its last vote, so that a client does
-    /// not move to a stray server just because it has lost contact with the others.
+    /// Each failover increases the epoch, so the primary with the highest epoch wins. The sentinels use the same rule.
+    /// Within one epoch, a primary needs more votes than any other. A sentinel that has failed keeps its last vote, so
+    /// that a client does not move to a stray server just because the client has lost contact with the other sentinels.
     ///
-    /// A sentinel that has never reached the current epoch has missed a failover, and is ignored. One that has reached
-    /// it and now reports a lower epoch was reconfigured, and still counts.
+    /// A sentinel that has never reported the epoch of `current`, or a higher one, has missed a failover and is
+    /// ignored. A sentinel that did report such an epoch and now reports a lower one was reconfigured, and still
+    /// counts.
     pub(super) fn choose(&self, current: Option<&Primary>) -> Result<Option<Primary>> {
         let is_informed = |report: &&Report| current.is_none_or(|current| report.highest_epoch >= current.epoch);
         let informed: Vec<&Report> = self.by_sentinel.iter().filter(is_informed).collect();
@@ -87,21 +89,25 @@ impl Reports {
             if rival.epoch >= best.epoch && rival_rank.all_votes >= best_rank.all_votes {
                 return Err(conflict(best, rival));
             }
-            let is_outvoted = match best.is_related(rival) {
+            let is_best_outvoted = match best.is_related(rival) {
+                // Within one deployment, a higher epoch proves a failover, regardless of the votes.
                 Some(true) => false,
-                // The epoch of another deployment, which uses the same service name, proves no failover.
+                // These are two deployments that use the same service name. A higher epoch in another deployment does
+                // not prove a failover, so the votes decide.
                 Some(false) => rival_rank.all_votes > best_rank.all_votes,
-                // After a real failover, the sentinels that still respond adopt the new epoch within moments.
+                // The relation is unknown. After a real failover, the sentinels that still respond adopt the new epoch
+                // within moments. So only their votes decide.
                 None => rival_rank.live_votes > best_rank.live_votes,
             };
-            if is_outvoted && !best_rank.is_current {
+            if is_best_outvoted && !best_rank.is_current {
                 return if rival_rank.is_current { Ok(None) } else { Err(conflict(best, rival)) };
             }
         }
         Ok(Some(best.clone()))
     }
 
-    /// Returns what the sentinels have seen at `address`. Those that have failed count only if all have.
+    /// Returns what the sentinels have seen at `address`. A sentinel that has failed is included only if no sentinel
+    /// currently names a primary.
     pub(super) fn sightings(&self, address: &Address) -> Vec<Sighting> {
         let is_stale = |report: &Report| report.failure.is_some() && self.have_a_primary();
         let named =
@@ -109,11 +115,13 @@ impl Reports {
         named.filter(|primary| primary.address == *address).filter_map(|primary| primary.sighting.clone()).collect()
     }
 
-    /// Returns an error if every sentinel has failed. It is retryable unless a majority has rejected the client.
+    /// Returns an error if every sentinel has failed. The error is retryable unless a majority of the sentinels has
+    /// rejected the client.
     pub(super) fn failure(&self) -> Option<Error> {
         if self.by_sentinel.is_empty() {
             return Some(Error::new(ErrorKind::InvalidConfig, "missing sentinels: expected at least one address"));
         }
+        // The `?` returns `None` if any sentinel has not failed.
         let errors = self.by_sentinel.iter().map(|report| report.failure.as_ref()).collect::<Option<Vec<_>>>()?;
         let mut rejections = errors.iter().copied().filter(|error| error.kind() != ErrorKind::Unavailable);
         if self.is_majority(rejections.clone().count()) {
@@ -148,7 +156,10 @@ fn conflict(one: &Primary, other: &Primary) -> Error {
 mod tests {
     use super::*;
 
-    /// `b2` is the server `b` in epoch 2. `a` to `c` are related, and `x` is not. The sentinels of `u` list no servers.
+    /// Parses a primary such as `b2`, which is the server `b` in epoch 2.
+    ///
+    /// The servers `a`, `b` and `c` belong to one deployment, and `x` belongs to another. For the server `u`, the
+    /// sentinels list no servers, so its deployment is unknown.
     fn primary(text: &str) -> Primary {
         let address = |name: &str| Address::from((name, 6379));
         let (name, epoch) = text.split_at(1);
@@ -160,7 +171,8 @@ mod tests {
         Primary { address: address(name), epoch: epoch.parse().unwrap(), sighting: None, servers }
     }
 
-    /// Each word has the successive reports of one sentinel.
+    /// Parses the reports of all sentinels. Each word of `text` describes one sentinel, and lists its successive
+    /// reports separated by `>`.
     fn reports(text: &str) -> Reports {
         let mut reports = Reports::new(text.split_whitespace().count());
         for (sentinel, history) in text.split_whitespace().enumerate() {
