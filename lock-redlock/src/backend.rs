@@ -35,8 +35,9 @@ impl RedlockBackend {
     /// Creates a backend from `config`. It does not connect until the first operation.
     pub fn new(config: RedlockConfig) -> Self {
         let RedlockConfig { mut servers, drift } = config;
-        // `with_tls` makes a server at a Unix socket invalid. The quorum would hide that as the failure of a minority,
-        // so every instance gets the invalid configuration, and reports it without connecting.
+        // `with_tls` makes the configuration of a server at a Unix socket invalid. If only a minority of the servers
+        // failed for that reason, locks would still reach a quorum and the mistake would go unnoticed. So every
+        // instance gets the invalid configuration, and reports the error without connecting.
         if let Some(invalid) = servers.iter().find(|server| server.redlock_conflict().is_some()).cloned() {
             servers.fill(invalid);
         }
@@ -79,7 +80,8 @@ impl<I: Instance> Backend for RedlockBackend<I> {
         );
         capabilities.ttl_max = self.servers.max_ttl;
         capabilities.expiry_clock = ExpiryClock::ServerWall;
-        // The margin for clock drift makes a lease shorter for its holder, but not on the servers.
+        // The margin for clock drift shortens a lease only for its holder. The servers keep the grant for the whole
+        // TTL, so it outlasts the lease by this percentage.
         capabilities.expiry_slack_percent = (self.servers.drift / (1.0 - self.servers.drift) * 100.0).ceil() as u32;
         capabilities.ttl_change = TtlChange::Any;
         capabilities.fencing = Fencing::Quorum;
@@ -146,7 +148,7 @@ impl<I: Instance> Backend for RedlockBackend<I> {
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {
-        // Only releases are published.
+        // The servers publish releases but not grants, so there is no event to wait for while the lock is free.
         let Some(holder) = seen else { return pending().await };
         let (claim, what) = watch_for_release(name, holder);
         self.watch(&claim, what).await;

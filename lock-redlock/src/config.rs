@@ -14,7 +14,7 @@ pub struct RedlockConfig {
     pub(crate) drift: f64,
 }
 
-/// Far more than a clock drifts unless it is stepped.
+/// The default allowance for clock drift, 1%. A real clock drifts far less, unless it is stepped.
 pub(crate) const DEFAULT_DRIFT: f64 = 0.01;
 
 const VALID_DRIFTS: Range<f64> = 0.0..0.5;
@@ -47,8 +47,8 @@ impl RedlockConfig {
     /// - `redlock://[user[:password]@]host[:port],host[:port],host[:port][/database]`
     /// - `redlocks://...`, for TLS
     ///
-    /// The options are [`drift`](Self::with_drift) and those of [`RedisConfig`], which apply to every server, except
-    /// for Sentinel, replicas and the lock delay. See `docs/redlock.md`.
+    /// The URL accepts the option [`drift`](Self::with_drift). It also accepts the options of [`RedisConfig`], except
+    /// those for Sentinel, replicas and the lock delay, and applies them to every server. See `docs/redlock.md`.
     ///
     /// # Errors
     ///

@@ -12,8 +12,8 @@ fn errors<T>(responses: &[Response<T>]) -> impl Iterator<Item = &Error> {
     responses.iter().flatten().filter_map(|result| result.as_ref().err())
 }
 
-/// Returns an `Unavailable` error. It counts as a [short-lived error](Error::is_short_lived), unless each missing
-/// server has a lasting one, such as a refused connection.
+/// Returns an `Unavailable` error. It counts as a [short-lived error](Error::is_short_lived), unless every missing
+/// server has failed with a lasting error, such as a refused connection.
 fn unavailable<T>(message: String, responses: &[Response<T>]) -> Error {
     if responses.iter().any(Option::is_none) || errors(responses).next().is_none() {
         return Error::new(ErrorKind::Unavailable, message);
@@ -21,14 +21,14 @@ fn unavailable<T>(message: String, responses: &[Response<T>]) -> Error {
     Error::summary(message, errors(responses))
 }
 
-/// Returns a permanent error if so many servers report one that no majority is left.
+/// Returns a permanent error, if so many servers have reported permanent errors that the rest cannot form a majority.
 fn permanent_error<T>(responses: &[Response<T>]) -> Option<&Error> {
     let is_permanent = |error: &&Error| !matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unexpected);
     let tolerated = responses.len() - majority(responses.len());
     errors(responses).filter(is_permanent).nth(tolerated)
 }
 
-/// Fails unless a majority has responded successfully. Returns the number of servers that have not.
+/// Fails unless a majority has responded successfully. Returns the number of servers that failed or did not respond.
 pub(crate) fn require_majority<T>(responses: &[Response<T>]) -> Result<usize> {
     let total = responses.len();
     let missing = total - successes(responses).count();
@@ -78,7 +78,7 @@ pub(crate) fn no_quorum<I: Instance>(servers: &Servers<I>, responses: &[Response
                 servers.max_ttl,
                 wait.as_secs_f64().ceil(),
             );
-            // The missing servers may return at any time.
+            // `wait` is only an upper bound, because the missing servers may return earlier.
             unavailable(message, responses).with_retry_within(wait)
         }
     };

@@ -1,7 +1,8 @@
 //! Inspects and lists locks. A grant counts only if a majority stores it, or may store it.
 //!
-//! A grant expires when a majority no longer stores it. A server that has not responded may have an extension that
-//! another one has missed, so it counts as having the longest TTL. The remaining time is thus never too short.
+//! A grant expires when a majority no longer stores it. A server that has not responded may have received an extension
+//! that the others missed, so it is assumed to have the longest TTL. The reported remaining time is therefore never too
+//! short.
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,7 +47,8 @@ pub(crate) async fn holders<I: Instance>(servers: &Servers<I>, name: &LockName) 
         return Ok(vec![stored.holder(name.clone())]);
     }
     match Box::pin(readers(servers, name)).await {
-        // One shared lock must not fail a listing for a user that may only read exclusive ones.
+        // The user may have permission to read only exclusive locks. Report the lock without its readers, so that one
+        // shared lock does not fail a whole listing.
         Err(error) if error.kind() == ErrorKind::Denied => {
             Ok(vec![stored.holder(name.clone()).with_mode(Mode::Shared)])
         }
@@ -54,7 +56,8 @@ pub(crate) async fn holders<I: Instance>(servers: &Servers<I>, name: &LockName) 
     }
 }
 
-/// Returns the grant that has a majority if the `missing` servers store it too, and so may exclude other clients.
+/// Returns the grant that has a majority, assuming that the `missing` servers store it too. Such a grant may be
+/// blocking other clients.
 fn majority_grant<'a>(
     grants: impl Iterator<Item = &'a StoredGrant> + Clone,
     missing: usize,
@@ -67,26 +70,28 @@ fn majority_grant<'a>(
     Some(StoredGrant { left, ..grant.clone() })
 }
 
-/// Returns the copy of a grant whose expiry ends the grant's majority, or `None` if the grant cannot have a majority.
-/// `copies` has the longest TTL first, and the `missing` servers count as having even longer ones.
+/// Returns the copy of a grant whose expiry leaves the grant without a majority, or `None` if the grant cannot have a
+/// majority. `copies` must be sorted with the longest TTL first. The `missing` servers are assumed to store copies with
+/// even longer TTLs.
 fn last_of_majority<T: Copy>(copies: &[T], missing: usize, majority: usize) -> Option<T> {
     let needed = majority - missing;
     copies.get(needed - 1).copied()
 }
 
-/// Returns the readers that have a majority if the missing servers store them too.
+/// Returns the readers whose grants have a majority, assuming that the missing servers store those grants too.
 async fn readers<I: Instance>(servers: &Servers<I>, name: &LockName) -> Result<Vec<Holder>> {
     let majority = servers.majority();
     let is_enough = |responses: &[Response<Vec<Holder>>]| {
-        successes(responses).count() >= majority && copies(responses).all(|copies| copies.len() >= majority)
+        successes(responses).count() >= majority && copies_by_grant(responses).all(|copies| copies.len() >= majority)
     };
     let responses = servers.broadcast(|server| server.holders(name.clone()), is_enough, always_usable).await;
     let missing = require_majority(&responses)?;
-    Ok(copies(&responses).filter_map(|copies| last_of_majority(&copies, missing, majority)).cloned().collect())
+    Ok(copies_by_grant(&responses).filter_map(|copies| last_of_majority(&copies, missing, majority)).cloned().collect())
 }
 
-/// Returns the servers' copies of each grant, sorted by token, and with the longest remaining TTL first.
-fn copies(responses: &[Response<Vec<Holder>>]) -> impl Iterator<Item = Vec<&Holder>> {
+/// Returns one list for each grant, in the order of their tokens. A list contains the servers' copies of that grant,
+/// with the longest remaining TTL first.
+fn copies_by_grant(responses: &[Response<Vec<Holder>>]) -> impl Iterator<Item = Vec<&Holder>> {
     let mut grants = BTreeMap::<(Option<FencingToken>, &str), Vec<&Holder>>::new();
     for holder in successes(responses).flatten() {
         grants.entry((holder.token, &holder.owner)).or_default().push(holder);
@@ -97,7 +102,7 @@ fn copies(responses: &[Response<Vec<Holder>>]) -> impl Iterator<Item = Vec<&Hold
     })
 }
 
-/// Returns whether a majority confirms that the lock is held with a lower token.
+/// Returns whether a majority confirms that the lock is held with a token lower than `token`.
 pub(crate) async fn is_held_below<I: Instance>(servers: &Servers<I>, name: &LockName, token: FencingToken) -> bool {
     let is_below =
         |stored: &Option<StoredGrant>| stored.as_ref().and_then(StoredGrant::token).is_some_and(|held| held < token);
@@ -114,7 +119,8 @@ pub(crate) async fn is_held_below<I: Instance>(servers: &Servers<I>, name: &Lock
 
 /// Returns all holders that [`inspect`] would show, sorted by lock name.
 ///
-/// A held lock is on at least one server of any majority, so the remaining scans are cancelled.
+/// Once a majority of the servers has been scanned, the remaining scans are cancelled. No lock is missed, because every
+/// majority includes at least one server that stores a held lock.
 pub(crate) async fn list<I: Instance>(servers: &Servers<I>, prefix: &str) -> Result<Vec<Holder>> {
     let scan = |server: &Arc<I>| Arc::clone(server).list(prefix.to_owned()).map(Some);
     let mut scans = servers.instances.iter().map(scan).collect::<FuturesUnordered<_>>();
@@ -137,8 +143,8 @@ pub(crate) async fn list<I: Instance>(servers: &Servers<I>, prefix: &str) -> Res
     Ok(holders.into_iter().flatten().collect())
 }
 
-/// Returns the holder of a lock for which the scans have found `grants`. Unless they show an exclusive grant on a
-/// majority, the lock has to be inspected.
+/// Returns the holder of a lock for which the scans have found `grants`. If `grants` shows an exclusive grant on a
+/// majority, that is enough. Otherwise this function inspects the lock.
 async fn listed_holder<I: Instance>(
     servers: &Servers<I>,
     name: LockName,

@@ -37,8 +37,11 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// Closes the connection once its in-flight requests have completed.
     fn close(&self);
 
-    /// Sends a request that ends a grant. An [`Action::End`] also atomically rejects proposals up to `proposed`, but
-    /// does not record them as released grants, which would block restores.
+    /// Sends a request that ends a grant.
+    ///
+    /// `proposed` is the highest token of a proposal that may still be in flight. With an [`Action::End`], the server
+    /// atomically starts to reject proposals up to that token. It does not record those tokens as released, because
+    /// that would block restores.
     #[doc(hidden)]
     fn end(self: Arc<Self>, mut request: Arc<Request>, proposed: u64) -> impl Future<Output = Result<Vote>> + Send {
         if let Action::End(grant) = request.action {
@@ -56,7 +59,8 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
     /// Like [`ask`](Self::ask), for a reader.
     ///
     /// A stamp is a timestamp in microseconds that orders a reader's restores and its release. Each [`Action::Restore`]
-    /// has a new `stamp`. An [`Action::End`] makes the server reject all proposals and restores up to its own `stamp`.
+    /// has a new `stamp`. After an [`Action::End`], the server rejects all proposals and restores up to the `stamp` of
+    /// that request.
     #[doc(hidden)]
     fn ask_shared(self: Arc<Self>, _: Arc<Request>, _stamp: u64) -> impl Future<Output = Result<Vote>> + Send {
         async { Err(unsupported("shared locks")) }
@@ -68,7 +72,7 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
         async { Err(unsupported("shared locks")) }
     }
 
-    /// Sets the intent with which a writer blocks new readers, or deletes it.
+    /// Sets a writer's intent, which blocks new readers. If `_is_waiting` is false, deletes the intent instead.
     #[doc(hidden)]
     fn set_intent(self: Arc<Self>, _: Arc<Claim>, _is_waiting: bool) -> impl Future<Output = Result<Vote>> + Send {
         async { Err(unsupported("shared locks")) }
@@ -104,7 +108,7 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
         self.preflight()
     }
 
-    /// Reads the server's time in microseconds, if it has its own clock.
+    /// Reads the server's time in microseconds. Returns `None` if the server has no clock of its own.
     #[doc(hidden)]
     fn time(&self) -> impl Future<Output = Option<Result<u64>>> + Send {
         async { None }
@@ -116,7 +120,7 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
         async { Err(unsupported("listing waiters")) }
     }
 
-    /// Creates or renews the claim's entry in this server's queue, if it has one.
+    /// Creates or renews the claim's entry in this server's queue, if the server has a queue.
     #[doc(hidden)]
     fn enter_queue(&self, _: &Claim, _may_subscribe: bool) -> impl Future<Output = Option<QueueEntry>> + Send {
         async { None }
@@ -128,8 +132,8 @@ pub trait Instance: fmt::Debug + fmt::Display + Send + Sync + 'static {
         async {}
     }
 
-    /// Returns the highest token that the server could have granted before a recent restart, or 0. It is known once the
-    /// server has voted.
+    /// Returns the highest token that the server could have granted before a recent restart, or 0 if there was no
+    /// recent restart. The value is known only after the server has voted.
     #[doc(hidden)]
     fn token_floor(&self) -> u64 {
         0

@@ -17,10 +17,11 @@ use crate::rules::TOKEN_WINDOW;
 /// Checks every server, and compares their clocks.
 pub(crate) async fn preflight<I: Instance>(servers: &Servers<I>) -> Vec<Finding> {
     let limit = servers.request_timeout();
-    // Has one permit for each server that has passed.
+    // Counts the servers that have passed: each of them adds one permit.
     let passed = &Semaphore::new(0);
     let checks = servers.instances.iter().map(|server| async move {
-        // An unresponsive minority must not use up the client's timeout.
+        // Once a majority has passed, the other servers get only this grace period, so that an unresponsive minority
+        // does not use up the client's timeout.
         let grace = servers.timeouts.request() * 2 / 3;
         let grace_expired = async {
             let _ = passed.acquire_many(servers.majority() as u32).await;
@@ -42,7 +43,8 @@ pub(crate) async fn preflight<I: Instance>(servers: &Servers<I>) -> Vec<Finding>
     summarize(servers, results)
 }
 
-/// Checks the servers until a majority has passed. An unsafe server among the rest is detected when it votes.
+/// Checks the servers until a majority has passed. If one of the remaining servers is unsafe, that is detected when it
+/// votes.
 pub(crate) async fn quick_preflight<I: Instance>(servers: &Servers<I>) -> Vec<Finding> {
     let mut checks = FuturesUnordered::new();
     for (index, server) in servers.instances.iter().enumerate() {
@@ -59,7 +61,7 @@ pub(crate) async fn quick_preflight<I: Instance>(servers: &Servers<I>) -> Vec<Fi
         }
         results[index] = findings;
     }
-    // The other checks still have to release their trial locks.
+    // The unfinished checks continue in the background, because they still have to release their trial locks.
     servers.background.spawn(checks.count());
     summarize(servers, results)
 }
@@ -83,7 +85,7 @@ async fn compare_clocks<I: Instance>(servers: &Servers<I>, results: &mut [Vec<Fi
         return;
     }
     if known.len().is_multiple_of(2) {
-        // The local clock, whose offset is 0, breaks a tie.
+        // An even number of offsets has no middle value. The local clock, whose offset is 0, breaks the tie.
         known.push(0);
     }
     known.sort_unstable();
@@ -96,8 +98,8 @@ async fn compare_clocks<I: Instance>(servers: &Servers<I>, results: &mut [Vec<Fi
     }
 }
 
-/// Returns how far the clock of a usable server is ahead of the local one, in microseconds. A failure to read it is
-/// added to the server's `findings`.
+/// Returns how far a server's clock is ahead of the local clock, in microseconds. Skips a server that has failed its
+/// checks. If the clock cannot be read, adds the error to the server's `findings`.
 async fn clock_offset(server: &impl Instance, findings: &mut Vec<Finding>) -> Option<i64> {
     if refusal(findings).is_some() {
         return None;
@@ -127,12 +129,12 @@ fn clock_finding(skew: i64) -> Finding {
     Finding::refused("clock", Error::new(ErrorKind::Unavailable, found), remedy)
 }
 
-/// Returns the kind of error with which a server has failed its checks, if it has.
+/// Returns the kind of error with which a server has failed its checks, or `None` if it has passed them.
 fn refusal(findings: &[Finding]) -> Option<ErrorKind> {
     findings.iter().cloned().find_map(Finding::into_error).map(|error| error.kind())
 }
 
-/// Merges the findings of the servers. Refusals that leave a majority become warnings.
+/// Merges the findings of the servers. If a majority has passed, the refusals of the other servers become warnings.
 fn summarize<I: Instance>(servers: &Servers<I>, results: Vec<Vec<Finding>>) -> Vec<Finding> {
     let total = results.len();
     let refusals: Vec<ErrorKind> = results.iter().filter_map(|findings| refusal(findings)).collect();
@@ -142,8 +144,9 @@ fn summarize<I: Instance>(servers: &Servers<I>, results: Vec<Vec<Finding>>) -> V
 
     let mut merged = Vec::<MergedFinding>::new();
     for (server, findings) in servers.instances.iter().zip(results) {
-        // Without a majority, only the refusals that show its cause are kept. One misconfigured server must not make an
-        // outage look permanent, nor one unavailable server make a misconfiguration look transient.
+        // If no majority has passed, only the refusals that show the main cause stay refusals. One misconfigured server
+        // must not make an outage look permanent, and one unavailable server must not make a misconfiguration look
+        // transient.
         let is_unavailable = refusal(&findings) == Some(ErrorKind::Unavailable);
         let shows_cause = if permanent_refusals > tolerated { !is_unavailable } else { is_unavailable };
         let is_decisive = refusals.len() > tolerated && shows_cause;
@@ -174,7 +177,8 @@ impl MergedFinding {
     }
 }
 
-/// Turns a refusal into a warning. `spare` is the number of further failures that would leave a majority.
+/// Turns a refusal into a warning. `spare` is how many more servers can fail before the majority is lost, or `None` if
+/// it is already lost.
 fn to_warning(finding: &Finding, spare: Option<usize>, max_ttl: Duration) -> Finding {
     let mut consequence = "the server does not count toward the quorum".to_owned();
     if let Some(spare) = spare {

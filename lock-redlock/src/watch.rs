@@ -22,8 +22,8 @@ pub(crate) async fn watch<I: Instance>(servers: &Servers<I>, acquirer: &Acquirer
         return Arc::clone(servers.queue_server()).watch(claim, what).await;
     }
 
-    let watch = |server: &Arc<I>| Arc::clone(server).watch(Arc::clone(&claim), what);
-    let mut watches = servers.instances.iter().map(watch).collect::<FuturesUnordered<_>>();
+    let watch_server = |server: &Arc<I>| Arc::clone(server).watch(Arc::clone(&claim), what);
+    let mut watches = servers.instances.iter().map(watch_server).collect::<FuturesUnordered<_>>();
     for _ in 0..servers.majority() {
         watches.next().await;
     }
@@ -36,7 +36,8 @@ pub(crate) async fn watch<I: Instance>(servers: &Servers<I>, acquirer: &Acquirer
         // missing servers are back.
         sleep(NO_QUORUM_DELAY).await;
     } else if claim.may_queue && claim.mode == Mode::Exclusive {
-        // Without the queue, each release wakes all waiters.
+        // This waiter is not queued, so a release wakes it together with all other waiters. A random delay keeps their
+        // proposals from colliding.
         let delay = acquirer.collisions.delay_after_release(claim.owner);
         if !delay.is_zero() {
             sleep(delay).await;

@@ -1,4 +1,4 @@
-//! Stores each watermark on every server. Its value is the highest one that a server reports.
+//! Stores each watermark on every server. The value of a watermark is the highest value that any server reports.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::broadcast::responses::{Response, always_usable, into_successes, never
 use crate::error::require_majority;
 use crate::instance::Instance;
 
-/// How long a deletion waits for concurrent reads to write their value back, before it checks the result.
+/// How long a deletion waits before it checks the result. In this time, concurrent reads may write the value back.
 const WRITE_BACK_TIME: Duration = Duration::from_millis(100);
 
 const MAX_DELETIONS: usize = 5;
@@ -21,14 +21,16 @@ const MAX_DELETIONS: usize = 5;
 pub(crate) async fn raise<I: Instance>(servers: &Servers<I>, name: &LockName, to: u64) -> Result<u64> {
     let values = raise_everywhere(servers, name, to).await?;
     let highest = values.iter().copied().fold(to, u64::max);
-    // A value may be returned only once a majority has it. This also repairs a server that has restarted empty.
+    // The highest value must be on a majority before it is returned, so write it back if any server has a lower one.
+    // This also repairs a server that has restarted empty.
     if values.iter().any(|value| *value < highest) {
         raise_everywhere(servers, name, highest).await?;
     }
     Ok(highest)
 }
 
-/// Returns the values of at least a majority. It briefly waits for the rest, since one of them may have the only copy.
+/// Raises the watermark on all servers, and returns the values of at least a majority. It waits briefly for the
+/// remaining servers, since one of them may have the only copy of the highest value.
 async fn raise_everywhere<I: Instance>(servers: &Servers<I>, name: &LockName, to: u64) -> Result<Vec<u64>> {
     let responses =
         servers.broadcast(|server| server.raise_watermark(name.clone(), to), is_complete, always_usable).await;
@@ -36,12 +38,13 @@ async fn raise_everywhere<I: Instance>(servers: &Servers<I>, name: &LockName, to
     Ok(into_successes(responses).collect())
 }
 
-/// Deletes a watermark until no server has it, since a concurrent read restores it from any remaining copy.
+/// Deletes a watermark repeatedly, until no server has it. One deletion may not be enough, since a concurrent read
+/// restores the watermark from any remaining copy.
 pub(crate) async fn clear<I: Instance>(servers: &Servers<I>, name: &LockName) -> Result<()> {
     let exists = |server: Arc<I>| {
         // Raising a watermark to 0 only reads it.
         server.raise_watermark(name.clone(), 0).map(|read| match read {
-            // A stored value that is invalid causes this error, and has to be deleted too.
+            // An invalid stored value causes this error. It counts as a copy, so that it is deleted too.
             Err(error) if error.kind() == ErrorKind::Denied => Ok(true),
             read => read.map(|value| value > 0),
         })
@@ -60,7 +63,8 @@ pub(crate) async fn clear<I: Instance>(servers: &Servers<I>, name: &LockName) ->
     Err(Error::new(ErrorKind::Unavailable, "the watermark was deleted, but other clients keep restoring it"))
 }
 
-/// Waits for every server that responds, since one of them may have the only copy of a watermark.
+/// Lists the watermarks. It waits for all servers instead of a majority, since one server may have the only copy of a
+/// watermark.
 pub(crate) async fn list<I: Instance>(servers: &Servers<I>, after: Option<&LockName>) -> Result<Page<LockName>> {
     let scans = join_all(servers.instances.iter().map(|server| Arc::clone(server).list_watermarks().map(Some))).await;
     require_majority(&scans)?;

@@ -23,17 +23,19 @@ use crate::rules::Action;
 /// How long closing waits for the requests that earlier calls left in flight.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// All servers of a backend. Its lists and the responses to a broadcast have one entry per server, in the same order.
+/// All servers of a backend. Each `Vec` here has one entry per server, and so do the responses to a broadcast. All of
+/// them are in the same order.
 pub(crate) struct Servers<I> {
     pub(crate) instances: Vec<Arc<I>>,
-    /// Whether a server has missed a deadline, and has not responded since.
+    /// For each server, whether it has missed a deadline and has not responded since.
     is_slow: Vec<Arc<AtomicBool>>,
     release_senders: Vec<Arc<ReleaseSender<I>>>,
-    /// The server that stores the queues: the first by name, whatever order a client lists the servers in.
+    /// The index of the server that stores the queues. It is the server whose name sorts first, so that all clients
+    /// choose the same one even if they list the servers in different orders.
     queue_index: usize,
     /// How much faster than the local clock the servers' clocks may run, as a fraction of the elapsed time.
     pub(crate) drift: f64,
-    /// The longest TTL of any client.
+    /// The longest TTL that any client may use.
     pub(crate) max_ttl: Duration,
     pub(crate) background: TaskTracker,
     pub(crate) timeouts: SharedTimeouts,
@@ -92,8 +94,8 @@ impl<I: Instance> Servers<I> {
         collect(send, &self.is_slow, &self.background, self.request_timeout(), is_enough, is_usable).await
     }
 
-    /// Sends a release, a withdrawal or a force-release to all servers, and retries it in the background where it
-    /// fails. For `proposed`, see [`Instance::end`].
+    /// Sends a release, a withdrawal or a force-release to all servers. If the request fails on a server, it is retried
+    /// there in the background. For `proposed`, see [`Instance::end`].
     ///
     /// `known_vote` is called with each server's index. If it returns a vote, that server gets no request.
     pub(crate) async fn broadcast_release(
@@ -115,7 +117,7 @@ impl<I: Instance> Servers<I> {
     /// Waits briefly for the requests in flight, and closes the connections.
     pub(crate) async fn close(&self) {
         self.background.close();
-        // On a server that does not receive its release in time, the grant expires.
+        // A timeout is harmless: if a server does not receive a release in time, the grant expires there.
         let _ = timeout(CLOSE_TIMEOUT, self.background.wait()).await;
         self.instances.iter().for_each(|server| server.close());
     }

@@ -12,10 +12,11 @@ use crate::rules::{Action, FENCE_AHEAD};
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// How many failed releases are kept for an unreachable server. Any further grants expire there.
+/// How many failed releases are kept for an unreachable server. Further releases are not retried, so their grants stay
+/// on that server until they expire.
 const MAX_PENDING: usize = 1000;
 
-/// Sends the requests that end a grant to one server.
+/// Sends releases, withdrawals and force-releases to one server.
 pub(super) struct ReleaseSender<I> {
     server: Arc<I>,
     pending: Mutex<VecDeque<PendingRelease>>,
@@ -35,8 +36,8 @@ impl<I: Instance> ReleaseSender<I> {
         Arc::new(Self { server, pending: Mutex::default() })
     }
 
-    /// Sends `request`, and leaves it to a background task if it fails. A force-release without a token is not retried,
-    /// because another client may hold the lock by then.
+    /// Sends `request`. If that fails, a background task retries it. A force-release without a token is not retried,
+    /// because another client may hold the lock by the time of the retry.
     pub(super) async fn send(self: Arc<Self>, mode: Mode, request: Arc<Request>, proposed: u64) -> Result<Vote> {
         let result = self.send_once(mode, Arc::clone(&request), proposed).await;
         if result.is_err() && request.action != Action::TakeAway(None) {
@@ -51,7 +52,7 @@ impl<I: Instance> ReleaseSender<I> {
             let deadline = Instant::now() + request.ttl.max(FENCE_AHEAD);
             pending.push_back(PendingRelease { mode, request, proposed, deadline });
         }
-        // The task runs as long as any release is pending, so only the first one starts it.
+        // The retry task runs as long as any release is pending, so only the first pending release has to start it.
         if pending.len() == 1 {
             tokio::spawn(Arc::clone(self).retry_pending());
         }

@@ -41,10 +41,12 @@ pub(crate) fn never_usable<T>(_: &[Response<T>]) -> bool {
 
 /// Calls `send` with the index of each server, and collects the responses until one of these happens:
 ///
-/// - `is_enough` returns true, because further responses would not change the result.
+/// - `is_enough` returns true, which means that further responses would not change the result.
 /// - A majority has responded, and all other servers are known to be slow.
-/// - `timeout` expires. Once a majority has responded and `is_usable` returns true, the caller can work with what it
-///   has, so the other servers get at most [`SLOW_SERVER_TIMEOUT`].
+/// - `timeout` expires.
+///
+/// `is_usable` returns whether the caller can work with the responses so far. Once a majority has responded and
+/// `is_usable` returns true, the wait for the other servers is shortened to at most [`SLOW_SERVER_TIMEOUT`].
 pub(super) async fn collect<T: Send + 'static, F: Future<Output = Result<T>> + Send + 'static>(
     send: impl Fn(usize) -> F,
     is_slow: &[Arc<AtomicBool>],
@@ -77,7 +79,8 @@ pub(super) async fn collect<T: Send + 'static, F: Future<Output = Result<T>> + S
                 None => break,
             },
             () = &mut timer => {
-                // A server may need several requests, each of which has the whole timeout.
+                // One call to a server may consist of several requests, and each of them gets the whole timeout. So the
+                // timeout counts from the last reported progress.
                 if !has_result && let Some(idle) = CallScope::idle_time() && idle < timeout {
                     timer.as_mut().reset(Instant::now() + (timeout - idle));
                     continue;
@@ -100,7 +103,8 @@ fn flags_of_pending<'a, T>(
     is_slow.iter().zip(responses).filter(|(_, response)| response.is_none()).map(|(flag, _)| flag)
 }
 
-/// The requests of one broadcast. When it is dropped, even by a cancelled caller, they complete in the background.
+/// The requests of one broadcast. When this value is dropped, the unfinished requests continue in the background, even
+/// if the caller was cancelled.
 struct InFlight<'a, F: Future<Output: Send> + Send + 'static> {
     requests: FuturesUnordered<F>,
     background: &'a TaskTracker,

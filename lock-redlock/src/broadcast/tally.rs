@@ -78,8 +78,8 @@ impl<'a> Tally<'a> {
             return false;
         }
 
-        // The request has failed. The cause is known if another token is needed, or other clients hold too many
-        // servers.
+        // The request can no longer reach a quorum, but the caller also needs to know why. There are two known causes:
+        // another token is needed, or other clients hold the lock on too many servers.
         if self.needs_another_token() {
             return self.agrees_on_next_token();
         }
@@ -106,8 +106,9 @@ impl<'a> Tally<'a> {
         ttl.saturating_sub(ttl.mul_f64(self.drift))
     }
 
-    /// Returns whether the quorum reports similar TTLs. Otherwise this request may have overtaken an earlier one with a
-    /// longer TTL on one server, and a pending response could report more time.
+    /// Returns whether the servers of the quorum report similar TTLs. If they do not, this request may have reached one
+    /// server before an earlier request that has a longer TTL. A pending response could then report more time, so it is
+    /// worth waiting for.
     fn agrees_on_ttl(self) -> bool {
         let ttls = self.quorum_ttls();
         match (ttls.first(), ttls.last()) {
@@ -129,7 +130,8 @@ impl<'a> Tally<'a> {
         self.server_time().is_some() || (too_low > 0 && too_low + self.accepted().yes >= self.majority())
     }
 
-    /// Returns whether a majority reports similar fences or times. Otherwise one of them may be an outlier.
+    /// Returns whether a majority reports similar fences or times. Without such a majority, the next token could be
+    /// based on an outlier.
     fn agrees_on_next_token(self) -> bool {
         let target = self.server_time().unwrap_or_else(|| self.fence());
         let agrees = |vote: &&Vote| match vote.answer {
@@ -139,7 +141,8 @@ impl<'a> Tally<'a> {
         self.votes().filter(agrees).count() >= self.majority()
     }
 
-    /// Returns the lowest fence that a token must exceed to reach a quorum, or the highest if none is enough.
+    /// Returns the lowest fence that a token must exceed to reach a quorum. If exceeding all reported fences would not
+    /// give a quorum either, returns the highest of them.
     pub(crate) fn fence(self) -> u64 {
         let mut fences = self.fences().collect::<Vec<_>>();
         fences.sort_unstable();
@@ -161,7 +164,7 @@ impl<'a> Tally<'a> {
         })
     }
 
-    /// Returns the servers' time, if a majority has rejected the token as too far from it.
+    /// Returns the servers' time, if a majority has rejected the token as too far from their clocks.
     pub(crate) fn server_time(self) -> Option<u64> {
         let mut times = self.reported_times().collect::<Vec<_>>();
         if times.len() < self.majority() {
@@ -172,7 +175,10 @@ impl<'a> Tally<'a> {
         Some(times[times.len() / 2])
     }
 
-    /// Returns a time that more servers accept, if a minority has narrowly rejected `token` and no quorum is left.
+    /// Returns a time on which to base the next token, if a server has rejected `token` as just outside its window.
+    ///
+    /// This helps when the quorum needs a server whose clock differs from the others. The time lies between `token` and
+    /// that server's clock, so that more servers accept it. Returns `None` if the lock is contended.
     pub(crate) fn compromise_time(self, token: u64) -> Option<u64> {
         let window = micros(TOKEN_WINDOW);
         let half_window = window / 2;
@@ -208,8 +214,9 @@ impl<'a> Tally<'a> {
     /// Describes the contention, if a majority has responded and other clients hold the lock or compete for it.
     pub(crate) fn contention(self) -> Option<Contention> {
         let is_held = self.conflicts().any(|stored| stored.is_some());
-        // Each proposal exceeds all earlier tokens. So a higher fence shows that other clients have made proposals in
-        // the meantime, and have withdrawn them as this claim does.
+        // A proposal's token exceeds all tokens that its client has seen. If a fence is higher still, other clients
+        // have made proposals in the meantime. They have withdrawn those proposals, just as this claim withdraws its
+        // own.
         let has_competitors = self.needs_another_token() && self.server_time().is_none();
         if self.votes().count() < self.majority() || !(is_held || has_competitors) {
             return None;
@@ -220,7 +227,8 @@ impl<'a> Tally<'a> {
         Some(contention)
     }
 
-    /// Returns `None` if too many of the conflicting grants have no expiry.
+    /// Returns how long it takes until the conflicting grants have expired on a majority of the servers, or `None` if
+    /// too many of them have no expiry.
     fn time_until_majority_is_free(self) -> Option<Duration> {
         let free_after = self.conflicts().filter_map(|conflict| match conflict {
             Some(grant) => grant.left,

@@ -23,7 +23,8 @@ use crate::rules::{self, Action};
 /// The maximum number of proposals in one call. A rejected token or a split vote causes a retry.
 const MAX_ROUNDS: u32 = 6;
 
-/// A reader retries a rejected token more often: it must not fail merely because other readers have higher tokens.
+/// The maximum number of proposals in one call for a reader. It is higher, because a reader must not fail merely
+/// because other readers have higher tokens.
 const MAX_READER_ROUNDS: u32 = 16;
 
 /// The result of trying to acquire a lock.
@@ -68,7 +69,7 @@ impl<I: Instance> Acquirer<I> {
         let servers = &*self.servers;
         let is_reader = claim.mode == Mode::Shared;
         let rounds = if is_reader { MAX_READER_ROUNDS } else { MAX_ROUNDS };
-        // A retry finds its earlier grant by the token.
+        // If the claim was granted before, it proposes the same token again, so that the servers recognize the grant.
         let earlier_token = claim.token.map(FencingToken::as_u64);
 
         let mut fence = 0;
@@ -90,7 +91,8 @@ impl<I: Instance> Acquirer<I> {
                 self.restores.broadcast_and_prepare(servers, claim, Action::Acquire(proposal), is_usable).await;
             let tally = servers.tally(&votes);
 
-            // The floor of a restarted server is known only after its first vote, so a new token is checked again.
+            // A restarted server's token floor is known only after the server's first vote. So a new token has to be
+            // compared with the floor again now, even though `next_token` has already done that.
             if tally.has_quorum() && (earlier_token == Some(token) || token > self.token_floor()) {
                 self.restores.start(claim.owner, gate);
                 let grant = Grant::new(FencingToken::new(token)?, tally.safe_ttl());
@@ -101,7 +103,8 @@ impl<I: Instance> Acquirer<I> {
             self.collisions.record_round_trip(round_trip);
             has_readers |= tally.has_readers();
             let is_outside_window = tally.server_time().is_some();
-            // Withdrawing a token that is outside the window would only raise the fence out of reach.
+            // A withdrawal raises the fence to its token. If that token is outside the window, no valid token could
+            // exceed the fence. So such a proposal is withdrawn only if a server has accepted it.
             if !is_outside_window || tally.accepted().yes > 0 {
                 to_withdraw.push(FailedProposal { proposal, votes: votes.clone() });
             }
@@ -111,15 +114,17 @@ impl<I: Instance> Acquirer<I> {
             if let Some(time) = better_time {
                 self.tokens.adjust_clock(time);
             }
-            // If exceeding a fence took the token outside the window, only a minority had that fence.
+            // The token may have left the window in order to exceed a fence. In that case only a minority had that
+            // fence, so the next token ignores it.
             fence = if is_outside_window { 0 } else { fence.max(tally.fence()) };
-            // Short-lived or rejected readers raise the fence faster than a distant client can follow.
+            // Readers that release quickly or are rejected keep raising the fence, faster than a distant client can
+            // follow. So a claim that competes with readers aims ahead of the reported fence.
             let competes_with_readers = is_reader || has_intent(claim);
             if competes_with_readers && round > 1 && fence >= token {
                 fence = self.tokens.ahead_of(fence, sent.elapsed());
             }
 
-            // A quorum at this point means that the token was not above the floor.
+            // If the proposal had a quorum and was still not returned above, its token did not exceed the floor.
             let is_token_at_fault = tally.has_quorum() || tally.needs_another_token() || better_time.is_some();
             if is_token_at_fault && round < rounds {
                 token = self.next_token(claim, fence);
@@ -144,22 +149,24 @@ impl<I: Instance> Acquirer<I> {
         unreachable!("the last round returns")
     }
 
-    /// Returns a token that exceeds `fence`, the tokens that the claim has seen, and those lost in restarts.
+    /// Returns a token that exceeds `fence`, the tokens that the claim has seen, and the tokens that the servers have
+    /// lost in restarts.
     fn next_token(&self, claim: &Claim, fence: u64) -> u64 {
         let highest_seen = claim.above.map_or(0, FencingToken::as_u64);
         self.tokens.next(claim.owner, highest_seen.max(fence).max(self.token_floor()))
     }
 
-    /// Returns an upper bound for the tokens that all servers have lost in restarts.
+    /// Returns an upper bound for the tokens that no server remembers because of restarts.
     ///
-    /// A majority granted each of them, so the median floor is high enough, and a minority cannot raise it.
+    /// This is the median of the servers' floors. The median is high enough, because a majority granted each of those
+    /// tokens. Unlike the maximum, it cannot be raised by a minority of the servers.
     fn token_floor(&self) -> u64 {
         let mut floors: Vec<u64> = self.servers.instances.iter().map(|server| server.token_floor()).collect();
         floors.sort_unstable();
         floors.get(floors.len() / 2).copied().unwrap_or(0)
     }
 
-    /// Removes a failed proposal from the servers that may store it, and waits for those that accepted it.
+    /// Removes a failed proposal from the servers that may store it. Waits only for the servers that accepted it.
     async fn withdraw(&self, claim: &Claim, failed: FailedProposal) {
         let FailedProposal { proposal, votes } = failed;
         self.tokens.record_withdrawal(proposal);

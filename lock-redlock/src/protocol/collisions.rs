@@ -1,6 +1,7 @@
 //! Delays the proposals of waiters that compete without a queue.
 //!
-//! A proposal occupies a server for a round trip, so proposals collide unless they are about that far apart.
+//! A proposal occupies a server for one round trip. Two proposals therefore collide unless they are sent about a round
+//! trip apart.
 use std::collections::HashMap;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use lock_core::internal::{Backoff, lock};
 /// The shortest round trip that is assumed. Below it, the scheduling of the clients matters more than the network.
 const MIN_ROUND_TRIP: Duration = Duration::from_millis(2);
 
-/// The longest round trip that is assumed. It keeps the delays below the core's interval between polls.
+/// The longest round trip that is assumed. This limit keeps the delays shorter than lock-core's polling interval.
 const MAX_ROUND_TRIP: Duration = Duration::from_millis(250);
 
 /// The upper bound of any delay.
@@ -25,8 +26,8 @@ const SPLIT_ROUND_TRIPS: u32 = 4;
 const MIN_SPLIT_LIMIT: Duration = Duration::from_millis(32);
 const MAX_SPLIT_LIMIT: Duration = Duration::from_millis(500);
 
-/// How many waiters are remembered. The backend is not notified when a waiter gives up, so at this limit it forgets
-/// all of them.
+/// How many waiters are remembered. The backend is not notified when a waiter gives up, so it cannot remove single
+/// entries. At this limit it forgets all waiters.
 const MAX_WAITERS: usize = 1024;
 
 #[derive(Default)]
@@ -56,12 +57,13 @@ impl Collisions {
     /// again, another waiter was faster, and the delay grows.
     pub(crate) fn delay_after_release(&self, waiter: OwnerId) -> Duration {
         let round_trip = self.round_trip();
-        let first = Backoff::after_immediate_retry(round_trip * 2, MAX_DELAY.min(round_trip * MAX_ROUND_TRIPS));
+        let initial_backoff =
+            Backoff::after_immediate_retry(round_trip * 2, MAX_DELAY.min(round_trip * MAX_ROUND_TRIPS));
         let mut waiters = lock(&self.waiters);
         if waiters.len() == MAX_WAITERS {
             waiters.clear();
         }
-        let max_delay = waiters.entry(waiter).or_insert(first).advance();
+        let max_delay = waiters.entry(waiter).or_insert(initial_backoff).advance();
         max_delay.mul_f64(fastrand::f64())
     }
 }

@@ -13,7 +13,8 @@ pub(crate) async fn extend<I: Instance>(servers: &Servers<I>, restores: &Restore
     let (responses, gate) = restores.broadcast_and_prepare(servers, claim, action, |tally| tally.has_quorum()).await;
     let tally = servers.tally(&responses);
 
-    // Recently restarted servers count here. Once the grant is back on all servers, a retry succeeds unanimously.
+    // A plain majority, which may include recently restarted servers, is enough to start the restores. Once they have
+    // copied the grant to all servers, a retry of the extension gets a quorum by unanimous vote.
     if tally.is_accepted_by_majority() {
         restores.start(claim.owner, gate);
     }

@@ -1,8 +1,9 @@
 //! Orders the waiters with the Redis backend's queue, on one of the servers.
 //!
-//! The queue only decides when a waiter requests the votes, so safety does not depend on it. A claim joins it after a
-//! rejection, or if its client has waited for the lock recently. So an uncontended lock needs no other request.
-//! Readers do not queue: a release wakes all of them.
+//! The queue only decides when a waiter requests the votes, so safety does not depend on it.
+//!
+//! A claim joins the queue only after a rejection, or if its client has waited for the lock recently. An uncontended
+//! lock therefore needs no request to the queue. Readers do not queue: a release wakes all of them.
 use std::time::Duration;
 
 use lock_core::{Attempt, Claim, Contention, Result};
@@ -12,14 +13,15 @@ use super::acquire::{Acquirer, Outcome};
 use crate::broadcast::Servers;
 use crate::instance::Instance;
 
-/// Requests the votes, unless the queue leaves that to other waiters.
+/// Requests the votes for `claim`, unless the queue shows that other waiters go first.
 pub(crate) async fn acquire_in_turn<I: Instance>(
     servers: &Servers<I>,
     acquirer: &Acquirer<I>,
     claim: &Claim,
 ) -> Result<Outcome> {
     let server = servers.queue_server().as_ref();
-    // Only a client that has waited for this lock recently is still subscribed, and so joins the queue here.
+    // Without `may_subscribe`, the claim joins the queue only if its client is still subscribed, which means that the
+    // client has waited for this lock recently.
     let may_subscribe = false;
     let Some(entry) = server.enter_queue(claim, may_subscribe).await else {
         let mut outcome = acquirer.acquire(claim).await?;
@@ -29,10 +31,11 @@ pub(crate) async fn acquire_in_turn<I: Instance>(
         return Ok(outcome);
     };
 
-    // The holder that this server reports may be only a proposal. If all waiters proposed too, they would keep
-    // colliding, so only those at the front of the queue do.
+    // When the queue's server reports a holder, that may be only a proposal, so a waiter still has to request the
+    // votes. If all waiters did, their proposals would keep colliding, so only the waiters at the front do.
     let may_have_grant = claim.unsure || claim.token.is_some();
-    if entry.state == QueueState::Reserved || (entry.state == QueueState::HeldWithWaiters && !may_have_grant) {
+    let is_behind_other_waiters = entry.state == QueueState::HeldWithWaiters && !may_have_grant;
+    if entry.state == QueueState::Reserved || is_behind_other_waiters {
         let mut contention = Contention::new().with_place(entry.place);
         contention.retry_after = entry.retry_after;
         return Ok(Outcome { attempt: Attempt::Contended(contention), has_readers: false });
@@ -40,7 +43,7 @@ pub(crate) async fn acquire_in_turn<I: Instance>(
 
     let mut queued = claim.clone();
     queued.place = Some(entry.place.clone());
-    // Even if this server reports a holder, the majority may have released that grant.
+    // Request the votes even if the queue's server reports a holder: the majority may have released that grant.
     let mut outcome = match acquirer.acquire(claim).await {
         Ok(outcome) => outcome,
         Err(error) => {
@@ -66,7 +69,8 @@ pub(crate) async fn acquire_in_turn<I: Instance>(
 async fn enqueue<I: Instance>(server: &I, mut claim: Claim, mut contention: Contention) -> Attempt {
     let may_subscribe = true;
     match server.enter_queue(&claim, may_subscribe).await {
-        // No release on this server would wake the waiter, so it watches the majority instead.
+        // The lock is free on the queue's server, so no release there would wake the waiter. The waiter leaves the
+        // queue, and watches a majority of the servers instead.
         Some(entry) if entry.state == QueueState::Free => {
             claim.place = Some(entry.place);
             server.leave_queue(&claim).await;
@@ -74,8 +78,8 @@ async fn enqueue<I: Instance>(server: &I, mut claim: Claim, mut contention: Cont
         Some(entry) => {
             contention.place = Some(entry.place);
             contention.retry_after = match (contention.retry_after, entry.retry_after) {
-                (Some(expiry), Some(check)) => Some(expiry.min(check)),
-                (expiry, check) => expiry.or(check),
+                (Some(until_expiry), Some(until_turn_check)) => Some(until_expiry.min(until_turn_check)),
+                (until_expiry, until_turn_check) => until_expiry.or(until_turn_check),
             };
         }
         None => {}

@@ -39,7 +39,8 @@ pub(crate) async fn force_release<I: Instance>(
     if let Some(token) = only {
         let holders = inspect::holders(servers, name).await?;
         claim.mode = holders.first().map_or(Mode::Exclusive, |holder| holder.mode);
-        // Ending a token that was never granted would block the restores of the holders.
+        // A force-release blocks all restores up to its token. With a token that was never granted, it would block the
+        // restores of the current holders, so it is not sent in that case.
         let is_not_held = match claim.mode {
             Mode::Shared => holders.iter().all(|reader| reader.token.is_some_and(|other| other != token)),
             _ => inspect::is_held_below(servers, name, token).await,
@@ -52,7 +53,8 @@ pub(crate) async fn force_release<I: Instance>(
 }
 
 async fn send<I: Instance>(servers: &Servers<I>, claim: &Claim, action: Action, proposed: u64) -> Result<Release> {
-    // Waiting for a quorum lets the next claim acquire the lock. Without one, any majority still confirms the release.
+    // Wait until a quorum has released the lock, so that the next claim can acquire it. If no quorum responds, any
+    // majority is enough to report the lock as released.
     let is_enough = |responses: &[_]| {
         let tally = servers.tally(responses);
         tally.has_quorum() || tally.is_rejected()

@@ -1,7 +1,7 @@
 //! Copies a grant to the servers that lack it, so that its holder does not depend on a bare majority.
 //!
-//! A task is spawned for each server that rejects an acquire or an extension. It waits at a [`RestoreGate`], which
-//! opens only if a majority has accepted the request.
+//! A task is spawned for each server that rejects an acquire or an extension. The task waits at a [`RestoreGate`],
+//! which opens only if a majority has accepted the request.
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
@@ -19,7 +19,7 @@ use crate::broadcast::tally::Tally;
 use crate::instance::{Answer, Instance, NO_STAMP, Request, Vote};
 use crate::rules::Action;
 
-/// The longest backoff is the TTL divided by this. That makes about 20 retries between two extensions.
+/// The longest backoff is the TTL divided by this number. That allows about 20 retries between two extensions.
 const BACKOFFS_PER_TTL: u32 = 30;
 
 /// How many [stamps](Instance::ask_shared) a reader tries in a row. Each release of another reader raises the floor
@@ -58,7 +58,7 @@ impl Restores {
         is_usable: impl Fn(Tally<'_>) -> bool,
     ) -> (Vec<Response<Vote>>, RestoreGate) {
         let is_reader = claim.mode == Mode::Shared;
-        let stamps = is_reader.then(|| Arc::clone(&self.stamps));
+        let stamps = if is_reader { Some(Arc::clone(&self.stamps)) } else { None };
         let (is_open, gate) = watch::channel(false);
         let restore = Restore { request: Request::new(claim, action), sent: Instant::now(), gate, stamps };
 
@@ -87,7 +87,8 @@ impl Restores {
     pub(super) fn start(&self, owner: OwnerId, gate: RestoreGate) {
         gate.is_open.send_replace(true);
         let mut gates = lock(&self.open_gates);
-        // A claim that has lost its lock may never be released, so unused gates are removed before the map grows.
+        // A claim that has lost its lock may never be released, which would leave its gate in the map forever. So
+        // before the map grows, the gates without a running restore are removed.
         if gates.len() == gates.capacity() {
             gates.retain(|_, gate| gate.has_restores());
         }
@@ -103,11 +104,12 @@ impl Restores {
     }
 }
 
-/// The restore for one server, in case it rejects an acquire or an extension.
+/// Everything that is needed to restore the grant on one server, if that server rejects an acquire or an extension.
 #[derive(Clone, Debug)]
 struct Restore {
-    /// The acquire or extension, and when it was sent.
+    /// The acquire or extension.
     request: Arc<Request>,
+    /// When `request` was sent.
     sent: Instant,
     gate: watch::Receiver<bool>,
     /// For a reader, the source of its stamps.
@@ -117,8 +119,9 @@ struct Restore {
 impl Restore {
     /// Restores the grant on a server that has rejected it with `rejection`, once the gate opens.
     ///
-    /// A waiter's proposal occupies the server for a round trip, and a stale grant until it expires, so an occupied
-    /// server is retried. After any other failure, the next extension tries again.
+    /// If the server is occupied, the restore is retried, because that is temporary: a waiter's proposal stays for one
+    /// round trip, and a stale grant stays until it expires. After any other failure, the restore is left to the next
+    /// extension.
     async fn run<I: Instance>(mut self, server: Arc<I>, rejection: Answer) {
         let (Action::Acquire(grant) | Action::Extend(grant)) = self.request.action else { return };
         if self.gate.wait_for(|is_open| *is_open).await.is_err() {
@@ -136,7 +139,7 @@ impl Restore {
                     return;
                 }
             }
-            // The copy expires with the grant on the other servers.
+            // Shorten the TTL, so that the copy expires at the same time as the grant on the other servers.
             let ttl = self.request.ttl.saturating_sub(self.sent.elapsed());
             if ttl <= self.request.ttl / 2 {
                 return;
@@ -159,7 +162,8 @@ impl Restore {
         let mut above = 0;
         for _ in 0..MAX_STAMPS {
             let stamp = stamps.next_stamp(above);
-            // A release drops the gate before it reads the highest stamp. So it covers every stamp that is sent.
+            // The gate is checked after the stamp was generated, and a release drops the gate before it reads the
+            // highest stamp. So either this restore stops here, or the release covers its stamp.
             let is_stopped = self.gate.has_changed().is_err();
             if is_stopped {
                 return None;

@@ -14,9 +14,10 @@ use crate::rules::{FENCE_AHEAD, Grant, TOKEN_WINDOW};
 pub(crate) struct TokenGenerator {
     highest_token: AtomicU64,
     highest_stamp: AtomicU64,
-    /// How far the servers' clocks are ahead of the local one. It is 0 until they reject a token as too far off.
+    /// How far the servers' clocks are ahead of the local clock, in microseconds. It stays 0 until the servers reject a
+    /// token as too far from their time.
     clock_offset: AtomicI64,
-    /// The withdrawn proposals that the clock may not have passed yet, sorted by owner and then by token.
+    /// The withdrawn proposals whose tokens may still be ahead of the clock, sorted by owner and then by token.
     withdrawn: Mutex<BTreeSet<Grant>>,
 }
 
@@ -32,7 +33,8 @@ impl TokenGenerator {
         token
     }
 
-    /// Returns the value to exceed after losing to readers, which may raise the fence further until the retry arrives.
+    /// Returns the value that the next token must exceed, after readers have raised the fence to `fence`. The value is
+    /// ahead of `fence`, because the readers may raise the fence further before the retry arrives.
     ///
     /// The lead grows with the `round_trip` of the last request, and never takes the token out of the servers' window.
     pub(super) fn ahead_of(&self, fence: u64, round_trip: Duration) -> u64 {
@@ -62,7 +64,8 @@ impl TokenGenerator {
 
     /// Derives all further tokens from the servers' time.
     pub(super) fn adjust_clock(&self, server_time: u64) {
-        // The servers reject a token that far ahead even if it arrives later.
+        // A proposal that is so far ahead is rejected even if it reaches the servers late. It can never be granted, so
+        // it no longer counts as the highest token.
         if self.highest_token() > server_time.saturating_add(micros(FENCE_AHEAD)) {
             self.highest_token.store(server_time, Ordering::Relaxed);
         }
@@ -70,7 +73,8 @@ impl TokenGenerator {
         self.clock_offset.store(server_time.cast_signed() - wall_micros().cast_signed(), Ordering::Relaxed);
     }
 
-    /// Keeps the owner's next tokens above a withdrawn proposal, whose delayed requests could delete a grant.
+    /// Records a withdrawn proposal, so that the owner's next tokens are higher. Otherwise a delayed withdrawal could
+    /// delete a later grant of that owner.
     pub(super) fn record_withdrawal(&self, proposal: Grant) {
         let time = self.time();
         let mut withdrawn = lock(&self.withdrawn);
@@ -81,14 +85,14 @@ impl TokenGenerator {
         }
     }
 
-    /// Returns the local time, corrected to that of the servers.
+    /// Returns the local time, corrected by its offset from the servers' clocks.
     fn time(&self) -> u64 {
         wall_micros().saturating_add_signed(self.clock_offset.load(Ordering::Relaxed))
     }
 }
 
-/// Returns the highest token from that of `candidate` upward that its owner has withdrawn. Tokens that are more than
-/// [`FENCE_AHEAD`] higher are ignored, because the servers reject them.
+/// Returns the highest token that the owner of `candidate` has withdrawn, among those at or above `candidate.token`.
+/// Tokens that exceed `candidate.token` by more than [`FENCE_AHEAD`] are ignored, because the servers reject them.
 fn highest_within_reach(withdrawn: &BTreeSet<Grant>, candidate: Grant) -> Option<u64> {
     let limit = Grant { token: candidate.token.saturating_add(micros(FENCE_AHEAD)), ..candidate };
     withdrawn.range(candidate..=limit).next_back().map(|proposal| proposal.token)

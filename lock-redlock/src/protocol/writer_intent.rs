@@ -1,7 +1,10 @@
-//! Blocks new readers for a waiting writer.
+//! Manages the intent of a waiting writer: an entry on each server that blocks new readers.
 //!
-//! The intent has its own requests. So a proposal that only some servers grant leaves it in place, and a lock without
-//! readers needs no other key or permission. Mutual exclusion does not depend on it, so errors are ignored.
+//! The intent is set and deleted by separate requests, not as a part of a proposal. That has two advantages. A proposal
+//! that only some servers grant leaves the intent in place. And a lock without readers needs no additional key or
+//! permission.
+//!
+//! Mutual exclusion does not depend on the intent, so errors are ignored.
 use std::sync::Arc;
 
 use lock_core::{Attempt, Claim, Place};
@@ -10,7 +13,8 @@ use crate::broadcast::Servers;
 use crate::broadcast::responses::always_usable;
 use crate::instance::Instance;
 
-/// Marks the place of a claim that may have an intent. It follows the place in the queue, if there is one.
+/// Ends the `Place` of a claim that may have an intent. If the claim is also queued, the suffix is appended to its
+/// place in the queue. Otherwise the suffix is the whole place.
 const SUFFIX: &[u8] = b" intent";
 
 pub(crate) fn has_intent(claim: &Claim) -> bool {
@@ -21,7 +25,8 @@ pub(crate) fn is_queued(claim: &Claim) -> bool {
     claim.place.as_ref().is_some_and(|place| place.as_bytes() != SUFFIX)
 }
 
-/// Sets or renews the intent of a rejected writer, or deletes it after a grant.
+/// Sets or renews the writer's intent if `attempt` was rejected, and marks the place in `attempt` accordingly. Deletes
+/// the intent if `attempt` was granted.
 pub(crate) async fn update_intent<I: Instance>(servers: &Servers<I>, claim: &Claim, attempt: &mut Attempt) {
     if let Attempt::Contended(contention) = attempt {
         let in_queue = contention.place.as_ref().map(Place::as_bytes).unwrap_or_default();

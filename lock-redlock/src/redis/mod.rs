@@ -20,15 +20,16 @@ use self::restart_floor::RestartFloor;
 use self::uptime::Uptime;
 use crate::instance::{Answer, Instance, NO_PROPOSAL, Request, Vote};
 
-/// How long a fence is kept after a release: longer than any clock is set back.
+/// How long a fence is kept after a release. No clock is expected to be set back by that much.
 const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// An [`Instance`] backed by a Redis or Valkey server.
 #[derive(Debug)]
 pub struct Redis {
     server: Server,
-    /// The identities of all servers of the backend, and this server's index among them.
+    /// The identities of all servers of the backend.
     distinct: Arc<DistinctServers>,
+    /// This server's index in `distinct`.
     index: usize,
     floor: RestartFloor,
     uptime: Uptime,
@@ -53,7 +54,8 @@ impl Redis {
         })
     }
 
-    /// Returns the server's current run, unless another address leads to the same server.
+    /// Returns the server's current run, which identifies its process. Fails if another address leads to the same
+    /// server.
     async fn identify<'a>(&self, connection: &'a Arc<Connection>) -> Result<&'a ServerRun> {
         let run = connection.server_run().await?;
         self.distinct.check(self.index, &run.id)?;
@@ -63,9 +65,9 @@ impl Redis {
     /// Runs a script that may grant the lock, and checks that the server may vote.
     async fn vote(&self, connection: &Arc<Connection>, script: impl Future<Output = Result<Answer>>) -> Result<Vote> {
         let run = self.identify(connection).await?;
-        // An uptime that is sufficient before the request is sent is also sufficient when the server responds.
+        // Read the uptime before the request is sent. If it is sufficient now, it still is when the server responds.
         let age = self.uptime.observe(run);
-        // The checks are pipelined with the script, so it may have run even if they fail.
+        // The checks are pipelined with the script, so the script may have run even if a check fails.
         let ((), (), answer) = tokio::try_join!(
             self.server.check_settings(connection).map_err(Error::with_possible_effect),
             self.floor.update(connection, run).map_err(Error::with_possible_effect),
@@ -74,8 +76,8 @@ impl Redis {
         Ok(Vote { answer, age })
     }
 
-    /// Runs a script that grants nothing. It skips the checks, because a server that fails them may still store the
-    /// lock.
+    /// Runs a script that grants nothing, such as a release. The checks of `vote` are skipped, because a server that
+    /// fails them may still store the lock, and so has to receive the release.
     async fn vote_unchecked(
         &self,
         connection: &Arc<Connection>,
@@ -85,8 +87,8 @@ impl Redis {
         Ok(Vote { answer: script.await?, age })
     }
 
-    /// Returns the server for a request that needs no vote, but must not count twice. Without the permission for
-    /// `INFO`, that cannot be checked.
+    /// Returns the server, after checking that no other address leads to it. This is for requests that are not votes,
+    /// but whose responses must not count twice. If the user may not run `INFO`, the check is skipped.
     async fn distinct_server(&self) -> Result<&Server> {
         match self.identify(&self.server.connection().await?).await {
             Err(error) if !matches!(error.kind(), ErrorKind::Denied | ErrorKind::Unsupported) => Err(error),
@@ -99,7 +101,7 @@ impl Redis {
         let connection = self.server.connection().await?;
         self.identify(&connection).await?;
         trial_lock::run(&connection, self.server.keys(), claim).await?;
-        // A second address of this server may have been found meanwhile.
+        // Check again: a second address of this server may have been found during the trial.
         self.identify(&connection).await?;
         Ok(())
     }
@@ -108,7 +110,8 @@ impl Redis {
 impl Instance for Redis {
     async fn ask(self: Arc<Self>, request: Arc<Request>) -> Result<Vote> {
         let connection = self.server.connection().await?;
-        // Pinned, or the future of every request would have room for a second copy.
+        // Pin the script here. Passing it by value would make the future of every request reserve room for a second
+        // copy of it.
         let script = pin!(scripts::run(&connection, self.server.keys(), &request, NO_PROPOSAL, RETENTION));
         self.vote(&connection, script).await
     }
@@ -178,7 +181,7 @@ impl Instance for Redis {
             if is_waiting {
                 self.server.set_intent(&connection, &claim).await
             } else if claim.unsure {
-                // This also rejects a request to set the intent that is still in flight.
+                // An earlier request to set the intent may still be in flight. `end_intent` makes the server reject it.
                 self.server.end_intent(&connection, &claim).await
             } else {
                 self.server.delete_intent(&connection, &claim).await

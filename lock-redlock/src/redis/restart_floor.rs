@@ -9,7 +9,8 @@ use lock_redis::parts::{Connection, ServerRun};
 use crate::micros::micros;
 use crate::rules::TOKEN_WINDOW;
 
-/// After two windows of uptime, the server itself rejects every token below the floor. The third is a margin.
+/// How long the floor is needed after a restart. Once the uptime is twice the token window, the server itself rejects
+/// every token below the floor. A third window is added as a margin.
 const NEEDED_FOR: Duration = TOKEN_WINDOW.saturating_mul(3);
 
 /// The highest token that a server could have granted before it restarted: its start time plus the token window.
@@ -33,9 +34,10 @@ impl RestartFloor {
         }
     }
 
-    /// Reads the floor once for each recent start of the server.
+    /// Computes the floor from the server's time, if the server has started recently. This happens once for each start.
     pub(super) async fn update(&self, connection: &Arc<Connection>, run: &ServerRun) -> Result<()> {
-        // The uptime is a lower bound and is read before the time, so the floor is never too low.
+        // The uptime is a lower bound, and is read before the server's time. So the computed start is never too early,
+        // and the floor is never too low.
         let uptime = run.age();
         if uptime < NEEDED_FOR && !self.is_known(run) {
             let started = Box::pin(connection.time()).await?.saturating_sub(micros(uptime));

@@ -1,4 +1,4 @@
-//! Checks for the preflight that one server can acquire, extend and release a lock.
+//! The preflight check that one server can acquire, extend and release a lock.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use crate::instance::{Answer, NO_PROPOSAL, NO_STAMP, Request};
 use crate::micros::wall_micros;
 use crate::rules::{Action, Grant};
 
-/// How long the fence is kept after the release. The name of a trial lock is never used again.
+/// How long the fence is kept after the release. This can be very short, because the name of a trial lock is never used
+/// again.
 const RETENTION: Duration = Duration::from_millis(1);
 
 pub(super) async fn run(connection: &Arc<Connection>, keys: &Keys, claim: &Claim) -> Result<()> {
@@ -22,7 +23,7 @@ pub(super) async fn run(connection: &Arc<Connection>, keys: &Keys, claim: &Claim
     }
     require_accepted(response)?;
 
-    // An extension to the same TTL might not write.
+    // Double the TTL. With the same TTL, the script might skip its write, which would then go untested.
     let mut longer = claim.clone();
     longer.ttl *= 2;
     require_accepted(send(connection, keys, &longer, Action::Extend(grant)).await?)?;

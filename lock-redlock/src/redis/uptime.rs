@@ -1,4 +1,5 @@
-//! The uptime that counts for a vote. It restarts when another server takes over the address, without its grants.
+//! The uptime that counts for a vote. When another server takes over an address, the uptime starts again at zero,
+//! because the new server lacks the grants of the previous one.
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ pub(super) struct Uptime {
 struct Observed {
     run_id: String,
     last_contact: BootTime,
-    /// When the client first reached this process, if it was running elsewhere before.
+    /// When the client first reached this process. It is set only if the process was already running elsewhere before
+    /// it took over the address.
     took_over: Option<BootTime>,
 }
 
@@ -29,7 +31,8 @@ impl Uptime {
         let observed = match known.as_mut() {
             Some(observed) if observed.run_id == run.id => observed,
             previous => {
-                // A restarted server cannot be older than the last contact with its previous run.
+                // If the server had merely restarted, it would have started after the last contact with its previous
+                // run. A longer uptime shows that the process was already running at another address.
                 let ran_elsewhere = previous.is_some_and(|previous| uptime > now.since(previous.last_contact));
                 let took_over = if ran_elsewhere { Some(now) } else { None };
                 known.insert(Observed { run_id: run.id.clone(), last_contact: now, took_over })

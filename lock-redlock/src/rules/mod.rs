@@ -21,8 +21,8 @@ use crate::micros::micros;
 /// again, all earlier tokens are outside the window.
 pub const TOKEN_WINDOW: Duration = Duration::from_secs(10);
 
-/// How far ahead of the server's time a [fence](LockState::fence) may be raised without a grant: [`TOKEN_WINDOW`], plus
-/// 2 s for a request in flight.
+/// How far ahead of the server's time a [fence](LockState::fence) may be raised without a grant. This is
+/// [`TOKEN_WINDOW`] plus 2 s for a request in flight.
 pub const FENCE_AHEAD: Duration = Duration::from_secs(12);
 
 /// The state that a server stores for one lock name.
@@ -32,7 +32,7 @@ pub struct LockRecord {
     /// The current grant and the fence.
     pub state: LockState,
     /// Grants with a token up to and including this one cannot be restored. Unlike the fence, this value is not raised
-    /// by a proposal, which may fail to reach a quorum.
+    /// by a proposal, because a proposal may fail to reach a quorum.
     pub ended: u64,
 }
 
@@ -103,7 +103,8 @@ impl LockRecord {
                 Decision::Yes
             }
             Action::Extend(_) => Decision::No,
-            // A held lock reports this too, so that the client corrects its token before a withdrawal raises the fence.
+            // The time is checked even if the lock is held. The client then corrects its token, instead of withdrawing
+            // it and thereby raising the fence to a wrong value.
             Action::Acquire(grant) if grant.token.abs_diff(now) > window => Decision::OffTime(now),
             Action::Acquire(grant) | Action::Restore(grant) if held.is_some_and(|held| held.owner != grant.owner) => {
                 Decision::No
@@ -139,9 +140,11 @@ impl LockRecord {
         Decision::Yes
     }
 
-    /// Raises the fence to `token`, or only to `now` if the token is too far ahead. Returns the value that applies.
+    /// Raises the fence to `token`, or only to `now` if the token is too far ahead. Returns whichever of the two values
+    /// was used.
     fn reject_proposals_up_to(&mut self, token: u64, now: u64) -> u64 {
-        // The window rejects a token that is too far ahead. As a fence, it would block all clients.
+        // A token that is too far ahead needs no fence, because it is outside the window anyway. Making it the fence
+        // would block all clients.
         let limit = if token > now + micros(FENCE_AHEAD) { now } else { token };
         self.state.fence = self.state.fence.max(limit);
         limit
@@ -183,18 +186,18 @@ impl LockState {
                 *self = Self { held: Some(grant), fence: grant.token };
                 Decision::Yes
             }
-            Action::Withdraw(last) | Action::End(last) => {
-                self.fence = self.fence.max(last.token.min(now + micros(FENCE_AHEAD)));
+            Action::Withdraw(grant) | Action::End(grant) => {
+                self.fence = self.fence.max(grant.token.min(now + micros(FENCE_AHEAD)));
                 // A withdrawal does not affect a later grant of the same owner.
-                let is_exempt = |held: &Grant| matches!(action, Action::Withdraw(_)) && held.token > last.token;
-                let ended = self.held.take_if(|held| held.owner == last.owner && !is_exempt(held));
+                let is_exempt = |held: &Grant| matches!(action, Action::Withdraw(_)) && held.token > grant.token;
+                let ended = self.held.take_if(|held| held.owner == grant.owner && !is_exempt(held));
                 if ended.is_some() { Decision::Yes } else { Decision::No }
             }
             Action::TakeAway(only) => {
                 let ended = self.held.take_if(|held| only.is_none_or(|token| held.token == token));
                 let ended_token = ended.map_or(0, |ended| ended.token);
-                let last = only.unwrap_or(ended_token);
-                self.fence = self.fence.max(last.min(now + micros(FENCE_AHEAD)));
+                let token = only.unwrap_or(ended_token);
+                self.fence = self.fence.max(token.min(now + micros(FENCE_AHEAD)));
                 if ended.is_some() { Decision::Yes } else { Decision::No }
             }
         }

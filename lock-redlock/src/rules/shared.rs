@@ -7,7 +7,7 @@ use lock_core::OwnerId;
 use super::{Action, Decision, Grant, LockRecord, TOKEN_WINDOW};
 use crate::micros::micros;
 
-/// The grant that holds the lock for all of its readers. No client has this token.
+/// The token of the placeholder: the grant that holds the lock on behalf of all readers. No client has this token.
 const PLACEHOLDER_TOKEN: u64 = 0;
 const PLACEHOLDER_OWNER: &str = "ffffffffffffffffffffffffffffffff";
 
@@ -20,11 +20,11 @@ pub struct SharedRecord {
     pub record: LockRecord,
     /// The remaining TTL of the writer's grant or of the placeholder.
     pub left: Duration,
-    /// Each reader's token and remaining TTL. They count only while the placeholder exists.
+    /// Each reader's token and remaining TTL. The entries are valid only while the placeholder exists.
     pub readers: BTreeMap<OwnerId, (u64, Duration)>,
     /// The value that a new reader's token has to exceed while the placeholder exists.
     pub floor: u64,
-    /// The waiting writer that blocks new readers, and for how long.
+    /// The waiting writer that blocks new readers, and the remaining TTL of its intent.
     pub intent: Option<(OwnerId, Duration)>,
 }
 
@@ -59,7 +59,8 @@ impl SharedRecord {
         }
     }
 
-    /// Sets or renews the intent of `owner`, or deletes it if `lifetime` is `None`. Another writer's is kept.
+    /// Sets or renews the intent of `owner`, or deletes it if `lifetime` is `None`. Does nothing if another writer has
+    /// an intent.
     pub fn set_intent(&mut self, owner: OwnerId, lifetime: Option<Duration>) {
         if self.intent.is_none_or(|(writer, _)| writer == owner) {
             self.intent = lifetime.map(|lifetime| (owner, lifetime));
@@ -118,7 +119,8 @@ impl SharedRecord {
         let is_stale = if is_acquire {
             grant.token <= floor
         } else {
-            // A restore keeps the grant's token, which the floor may have passed. Its stamp shows whether it is recent.
+            // A restore keeps the grant's original token, which may be below the floor by now. So its stamp is compared
+            // with the floor instead.
             stamp <= floor || grant.token <= self.record.ended
         };
         let has_later_grant = stored_token.is_some_and(|stored| stored > grant.token);

@@ -1,4 +1,4 @@
-//! Each rule at its boundary. The tests on a real server compare the scripts with these rules.
+//! Tests each rule at its boundary. Other tests, which need a real server, compare the Lua scripts with these rules.
 use super::Action::{Acquire, End, Extend, Restore, TakeAway, Withdraw};
 use super::Decision::{Below, No, OffTime, Yes};
 use super::*;

@@ -60,7 +60,8 @@ impl EndedGrant {
     }
 }
 
-/// Runs the script for `request`. The fence outlives a release by `retention`. For `proposed`, see `Instance::end`.
+/// Runs the script for `request`. After a release, the fence is kept for `retention`. For `proposed`, see
+/// `Instance::end`.
 pub(super) async fn run(
     connection: &Arc<Connection>,
     keys: &Keys,
