@@ -1,8 +1,11 @@
-//! Decides when a client writes a contended record. It affects only the timing, so safety does not depend on it.
+//! Decides when a client writes a contended record. This module affects only timing, so safety does not depend on it.
 //!
-//! A client whose attempts take longer than the time between the writes of others would conflict forever. It cannot
-//! announce that in the lock's record, so it stores a request for a [`Pause`] in a second record. Every few writes, the
-//! client that writes the lock's record copies a new request into it. The others then delay their writes.
+//! If a client's attempts take longer than the gaps between the writes of other clients, its writes would conflict
+//! forever. Such a client is *starving*. It cannot announce that in the lock's record, which it fails to write, so it
+//! stores a request for a [`Pause`] in a second record.
+//!
+//! Every few writes, a client that writes the lock's record first reads the second record, and copies any new request
+//! into the lock's record. Clients that see the pause there delay their writes.
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -23,20 +26,23 @@ use crate::traffic::{Pause, Traffic};
 const MIN_BACKOFF: Duration = Duration::from_millis(5);
 const BACKOFF: Backoff = Backoff::after_immediate_retry(MIN_BACKOFF, Duration::from_millis(200));
 
-/// A client is starving after this many conflicts in a row, if they have lasted for a quarter of its longest pause.
+/// A client is starving after this many conflicts in a row, if the conflicts have also lasted for a quarter of its
+/// `max_pause`. It then requests a pause.
 const CONFLICTS_PER_REQUEST: u32 = 3;
 
-/// A pause covers an attempt that has just begun, the backoff, and the next attempt.
+/// The length of a pause, in attempts of the requester. It has to cover an attempt that has just begun, the backoff,
+/// and the next attempt.
 const ATTEMPTS_PER_PAUSE: u32 = 3;
 
-/// How often a client rereads the record during a pause. A client that saw the pause late has to resume with the
-/// others, or its writes would disturb the next pause.
+/// How often a client rereads the record during a pause, to check whether the pause has ended. A client that saw the
+/// pause late has to resume together with the others, or its writes would disturb the next pause.
 const READS_PER_PAUSE: u32 = 6;
 
 /// How many writes of a lock's record pass between two checks for a requested pause.
 const WRITES_PER_CHECK: u32 = 8;
 
-/// Without a second holder or waiter, no grant is at risk, and the checks would slow an uncontended lock.
+/// Replaces `WRITES_PER_CHECK` if the record has at most one holder or waiter. No grant is at risk then, and frequent
+/// checks would slow down an uncontended lock.
 const UNCONTENDED_WRITES_PER_CHECK: u32 = 32;
 
 /// After this time, a write, a conflict or a request is irrelevant.
@@ -49,7 +55,7 @@ const REQUEST_SUFFIX: &str = "/.pause";
 pub(crate) struct Contender {
     pub(crate) client: Client,
     pub(crate) is_extension: bool,
-    /// The longest that it can wait for one pause.
+    /// The longest time that the client can wait for one pause.
     pub(crate) max_pause: Duration,
 }
 
@@ -72,7 +78,8 @@ impl Contender {
         if overdue > 0 {
             return record.overdue_holders(now) < overdue;
         }
-        // Under heavy contention all clients starve, so only those about as slow as the requester share its pause.
+        // Under heavy contention all clients starve, so starving alone does not exempt a client. It also has to be
+        // about as slow as the requester.
         let own_pause = self.client.attempt_time * ATTEMPTS_PER_PAUSE;
         let is_similarly_slow = own_pause * 3 / 2 >= pause.duration();
         is_starving && is_similarly_slow
@@ -86,7 +93,7 @@ struct Attempts {
     backoff: Backoff,
     /// The last pause for which the client has waited.
     pause: Option<SeenPause>,
-    /// Set once the client is starving.
+    /// The task that writes the request for a pause. It is `Some` once the client is starving.
     request: Option<AbortOnDropHandle<()>>,
 }
 
@@ -106,7 +113,7 @@ impl<S: Store> Arbiter<S> {
         Self { records, attempts: Mutex::new(ExpiringMap::new(MAX_AGE)) }
     }
 
-    /// Updates the traffic of a record that is about to be written. Returns a delay if the write has to wait.
+    /// Updates `record.traffic` before `record` is written. Returns a delay if a pause holds back the write.
     pub(crate) async fn before_write(
         &self,
         key: &Key,
@@ -135,7 +142,7 @@ impl<S: Store> Arbiter<S> {
     }
 
     /// Returns the delay before the next attempt, if the record's pause holds back this write. Once the client has
-    /// waited for the whole pause, it is removed from `record`.
+    /// waited for the whole pause, this method removes the pause from `record`.
     fn apply_pause(
         &self,
         key: &Key,
@@ -151,7 +158,8 @@ impl<S: Store> Arbiter<S> {
         }
         let waited = self.with_attempts(key, |attempts| attempts.wait_for(pause, contender))?;
 
-        // An extension may request a much longer TTL than its lease has, so the stored TTL limits the wait too.
+        // `contender.max_pause` follows from the requested TTL, and an extension may request a much longer TTL than its
+        // lease has now. So the stored TTL of each entry that this write changes also limits the wait.
         let margin = self.records.store.properties().margin();
         let mut duration = pause.duration().min(contender.max_pause);
         for entry in &stored.holders {
@@ -170,7 +178,8 @@ impl<S: Store> Arbiter<S> {
         None
     }
 
-    /// Returns the backoff, and requests a pause if the client is starving. `served` is the record's last pause.
+    /// Returns the backoff after a conflict, and requests a pause if the client is starving. `served` is the ID of the
+    /// last pause in the lock's record.
     pub(crate) fn on_conflict(&self, key: &Key, served: Option<u32>, contender: Contender) -> Duration {
         let attempt_time = contender.attempt_time();
         self.with_attempts(key, |attempts| {
@@ -234,7 +243,8 @@ impl Attempts {
     }
 }
 
-/// Returns how long a claim can wait for a pause, which uses up a part of its lease.
+/// Returns how long a claim can wait for a pause. The limit is a fraction of the TTL, because the wait uses up a part
+/// of the lease.
 pub(crate) fn max_pause(ttl: Duration) -> Duration {
     ttl / 8
 }
@@ -243,8 +253,10 @@ fn is_recent<S: Store>(records: &StoreAccess<S>, record: &Record, now: ServerTim
     now.since(record.written) < MAX_AGE + records.store.properties().margin()
 }
 
-/// Returns the key of the record for a lock's pause requests. A collision with another truncated name or with a lock
-/// can only cause a needless pause or conflict.
+/// Returns the key of the record that stores a lock's pause requests.
+///
+/// A long name is truncated to make room for the suffix. The key may thus collide with the request key of another lock,
+/// or with the key of a real lock. That can only cause a needless pause or conflict.
 fn request_key(key: &Key) -> Key {
     let mut name = key.name.to_string();
     while name.len() + REQUEST_SUFFIX.len() > LockName::MAX_BYTES {
@@ -253,7 +265,8 @@ fn request_key(key: &Key) -> Key {
     Kind::Lock.key(&LockName::new(name + REQUEST_SUFFIX).expect("the name is valid"))
 }
 
-/// Ignores errors, since the client may have permissions only for the lock's own record.
+/// Returns the pause that was recently requested for a lock, if any. Errors are ignored, since the client may have
+/// permissions only for the lock's own record.
 async fn read_request<S: Store>(records: &StoreAccess<S>, key: &Key) -> Option<Pause> {
     let key = request_key(key);
     let snapshot = records.read(&key).await.ok()?;
@@ -261,7 +274,7 @@ async fn read_request<S: Store>(records: &StoreAccess<S>, key: &Key) -> Option<P
     if is_recent(records, &record, snapshot.now) { record.request } else { None }
 }
 
-/// Stores a request for `pause`, unless a pause that is at least as long is already requested.
+/// Stores a request for `pause`, unless a recent request for a pause that is at least as long has not been served yet.
 async fn write_request<S: Store>(
     records: Arc<StoreAccess<S>>,
     key: Key,

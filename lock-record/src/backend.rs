@@ -18,8 +18,8 @@ use crate::store::{Snapshot, Store};
 use crate::time::ServerTime;
 use crate::watermark;
 
-/// The name of the preflight's test lock, on a store that may be unable to delete it. A migration recognizes test locks
-/// by the form of this name.
+/// The fixed name of the preflight's trial lock. All clients share it if the store may be unable to delete records, so
+/// that trial locks do not pile up. A migration recognizes trial locks by the form of this name.
 const SHARED_TRIAL: &str = "trial of ffffffffffffffffffffffffffffffff";
 
 /// A lock backend that keeps each lock in one record of the store `S`.
@@ -28,8 +28,8 @@ pub struct RecordBackend<S: Store> {
     batcher: Arc<Batcher<S>>,
 }
 
-// tokio's locks and channels hide these auto traits. Calls can be dropped at any await point, so a panic in a
-// caller cannot leave the backend in an inconsistent state.
+// The backend contains tokio's locks and channels, so it does not get these auto traits. It is unwind safe anyway: a
+// call can be dropped at any await point, so a panic in a caller cannot leave an inconsistent state.
 impl<S: Store> std::panic::UnwindSafe for RecordBackend<S> {}
 impl<S: Store> std::panic::RefUnwindSafe for RecordBackend<S> {}
 
@@ -116,8 +116,8 @@ impl<S: Store> Backend for RecordBackend<S> {
         self.driver.watch(&Kind::Lock.key(name), Watching::Grant, has_changed).await;
     }
 
-    // This is not batched. One write could otherwise grant the lock to two writers in turn, and its single revision
-    // would give both the same token.
+    // A force-release is not batched. In a batch, one write could grant the lock to a writer, force-release it, and
+    // grant it to a second writer. That write has a single revision, so both writers would get the same token.
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         let key = Kind::Lock.key(name);
         let decide = |snapshot: &Snapshot<S::Version>| {

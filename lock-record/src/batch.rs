@@ -21,8 +21,9 @@ use crate::retries::Retries;
 use crate::rules::Transaction;
 use crate::store::{Snapshot, Store};
 
-/// How long a batch can delay the next one. The limit matters if its connection is dead and the next batch retries an
-/// extension. On a slow link, the limit grows to the time of two attempts, but at most fourfold.
+/// How long a batch can delay the next batch. The limit matters if the running batch hangs on a dead connection, and
+/// the next batch contains the retry of an extension. On a slow link, the limit grows to the time of two attempts, up
+/// to four times this value.
 const MAX_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,13 +47,15 @@ struct Call {
     reply: mpsc::Sender<Result<Outcome>>,
     scope: CallScope,
     retries: Retries,
-    /// Set for a release that has found its grant, but whose write has conflicted.
+    /// For a release, the conflict that an earlier attempt's write ran into after that attempt had found the grant.
     conflict: Option<Obstacle>,
 }
 
 impl Call {
-    /// Returns whether an earlier attempt of this release found the grant held. If a proxy has resent that attempt's
-    /// write, the write took effect although it reported a conflict. `current` is the stored record.
+    /// Returns whether an earlier attempt of this release found the grant held. `current` is the stored record.
+    ///
+    /// The grant may be gone now because of that very attempt: if a proxy resends a write, the first copy takes effect
+    /// and the second copy reports a conflict.
     fn was_held(&self, current: Option<&Record>) -> bool {
         match &self.conflict {
             Some(Obstacle::Conflict) => true,
@@ -65,9 +68,12 @@ impl Call {
         if self.claim.is_last_retry { Duration::ZERO } else { max_pause(self.claim.ttl) }
     }
 
-    /// Turns a waiter's failed write into a refusal, if its next request can repeat the write. A wait that ends before
-    /// then reports a timeout instead of an outage. The refusal has a place, so lock-core releases the claim even if
-    /// the write took effect.
+    /// Returns a refusal to report in place of a waiter's failed write, if the waiter's next request can repeat that
+    /// write. If the wait ends before that request, the caller then gets a timeout instead of an outage. The refusal
+    /// has a place, so lock-core releases the claim even if the write took effect.
+    ///
+    /// `unconfirmed` is the outcome that the call would have had. `may_end_in_pause` is whether a pause held back the
+    /// write, and the claim's wait may end before the retries do.
     fn refusal(&self, unconfirmed: Option<Result<Outcome>>, may_end_in_pause: bool) -> Option<Contention> {
         if self.operation != Operation::Acquire || !self.claim.may_queue {
             return None;
@@ -79,7 +85,7 @@ impl Call {
         {
             state
         } else if may_end_in_pause {
-            // The waiter gets a real ticket with its next refusal.
+            // This ticket is a placeholder. The waiter gets a real ticket with its next refusal.
             WaiterState { ticket: u64::MAX, is_stored: false }
         } else {
             return None;
@@ -114,7 +120,7 @@ type Outcomes = Vec<Option<Result<Outcome>>>;
 
 pub(crate) struct Batcher<S: Store> {
     driver: Arc<Driver<S>>,
-    /// A name is present while a task serves it.
+    /// The calls that wait for the next batch of each lock. A lock has an entry as long as a task runs `serve` for it.
     queues: Mutex<HashMap<LockName, Vec<Call>>>,
 }
 
@@ -129,9 +135,11 @@ impl<S: Store> Batcher<S> {
         let call = Call { operation, claim: claim.clone(), reply, scope, retries: Retries::default(), conflict: None };
         self.enqueue(&claim.name, vec![call]);
         let aborted = || Err(Error::new(ErrorKind::Unavailable, "the request was aborted"));
-        // An extension's last retry has only an eighth of its TTL left, which can be less than `MAX_DELAY`. So it
-        // overtakes the running batch after half of that time. Other calls must not: on a store that is merely slow,
-        // the batches would conflict, and each conflict would start more of them.
+        // An extension's last retry has only an eighth of its TTL left, which can be less than `MAX_DELAY`. So once
+        // half of that eighth has passed, it starts its own batch without waiting for the running one.
+        //
+        // Other calls must not do that. On a store that is merely slow, the concurrent batches would conflict, and each
+        // conflict would start more batches.
         if claim.is_last_retry {
             match timeout(claim.ttl / 16, receiver.recv()).await {
                 Ok(outcome) => return outcome.unwrap_or_else(aborted),
@@ -153,6 +161,7 @@ impl<S: Store> Batcher<S> {
         queue.extend(calls);
     }
 
+    /// Starts a batch with all queued calls for the claim's lock, if a call of `claim` is still among them.
     fn start_if_queued(self: &Arc<Self>, claim: &Claim) {
         if let Some(calls) = lock(&self.queues).get_mut(&claim.name)
             && calls.iter().any(|call| call.claim.owner == claim.owner)
@@ -161,13 +170,15 @@ impl<S: Store> Batcher<S> {
         }
     }
 
+    /// Runs the batches for one lock in turn, until no call is queued.
     async fn serve(self: Arc<Self>, name: LockName) {
         while let Some(calls) = self.next_batch(&name) {
             let limit = (self.driver.client().attempt_time * 2).clamp(MAX_DELAY, MAX_DELAY * 4);
             let batch = tokio::spawn(Arc::clone(&self).run(Kind::Lock.key(&name), calls));
             // After the limit, the batch continues in the background.
-            let Ok(finished) = timeout(limit, batch).await else { continue };
-            if let Ok(Some(delay)) = finished
+            let Ok(joined) = timeout(limit, batch).await else { continue };
+            // The next batch starts immediately, unless this one has returned a delay for its retries.
+            if let Ok(Some(delay)) = joined
                 && !delay.is_zero()
             {
                 sleep(delay).await;
@@ -175,7 +186,8 @@ impl<S: Store> Batcher<S> {
         }
     }
 
-    /// Takes the queued calls. If there are none, it removes the name, and the serving task must end.
+    /// Takes the queued calls. If there are none, it removes the lock's entry from `queues` and returns `None`, and the
+    /// serving task must end.
     fn next_batch(&self, name: &LockName) -> Option<Vec<Call>> {
         let mut queues = lock(&self.queues);
         let calls = queues.remove(name).filter(|calls| !calls.is_empty())?;
@@ -183,7 +195,8 @@ impl<S: Store> Batcher<S> {
         Some(calls)
     }
 
-    /// Returns the delay before the next batch, if the calls need another attempt.
+    /// Makes one attempt for a batch of calls. Returns the delay before the next batch, if any call needs another
+    /// attempt.
     async fn run(self: Arc<Self>, key: Key, calls: Vec<Call>) -> Option<Duration> {
         let decide = |snapshot: &Snapshot<S::Version>| self.decide(&key, snapshot, &calls);
         let scope = CallScope::from_iter(calls.iter().map(|call| &call.scope));
@@ -217,6 +230,7 @@ impl<S: Store> Batcher<S> {
         let mut retried = Vec::new();
         for mut call in calls {
             let mut limit = self.driver.request_timeout();
+            // `None` if the attempt made no decision, or if this call was cancelled.
             let unconfirmed = outcomes.next().flatten();
             let found_grant = matches!(unconfirmed, Some(Ok(Outcome::Release(Release::Released))));
             if found_grant && obstacle != Obstacle::Pause {
@@ -230,12 +244,13 @@ impl<S: Store> Batcher<S> {
             }
 
             if call.operation == Operation::Extend {
-                // If the call took longer, lock-core would report a missing response instead of the conflicts.
+                // Give up early. Otherwise lock-core would report a missing response instead of the conflicts.
                 limit = limit.min(call.claim.ttl / 4);
             }
-            // Even on a slow store, one conflict does not fail a call. An extension is retried by the core.
-            let is_first = call.retries.is_first() && call.operation != Operation::Extend;
-            let attempt_time = if is_first { Duration::ZERO } else { self.driver.client().attempt_time };
+            // The first retry ignores how long an attempt takes, so that a single conflict does not fail a call even on
+            // a slow store. An extension needs no such exception, because lock-core retries it.
+            let ignores_attempt_time = call.retries.is_first() && call.operation != Operation::Extend;
+            let attempt_time = if ignores_attempt_time { Duration::ZERO } else { self.driver.client().attempt_time };
             match call.retries.allow_another(limit, delay, attempt_time) {
                 Ok(()) => retried.push(call),
                 Err(error) => call.finish(Err(error)),
@@ -251,7 +266,8 @@ impl<S: Store> Batcher<S> {
     }
 
     fn decide(&self, key: &Key, snapshot: &Snapshot<S::Version>, calls: &[Call]) -> Result<Decision<Outcomes>> {
-        // Check for cancellation after the read, which may already include the release of a cancelled call's claim.
+        // Check for cancellation only now, after the read. The snapshot may already include the release of a cancelled
+        // call's claim, and applying the call would undo that release.
         let live_calls: Vec<Option<&Call>> =
             calls.iter().map(|call| if call.reply.is_closed() { None } else { Some(call) }).collect();
         let exists = snapshot.stored.is_some();
@@ -282,9 +298,9 @@ fn plan(calls: &[Call]) -> Plan {
     } else {
         Lane::Others
     };
-    let releases = match calls {
+    let released_owner = match calls {
         [Call { operation: Operation::Release, claim, .. }] => Some(claim.owner),
         _ => None,
     };
-    Plan { lane, max_pause: calls.iter().map(Call::max_pause).min().unwrap_or_default(), releases }
+    Plan { lane, max_pause: calls.iter().map(Call::max_pause).min().unwrap_or_default(), released_owner }
 }

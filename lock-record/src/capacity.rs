@@ -10,17 +10,19 @@ pub(crate) const RENEWALS_PER_TTL: u32 = 3;
 /// The load that keeps a record busy all the time.
 const FULL_LOAD: f32 = 10_000.0;
 
-/// The highest total load. A write conflicts only during about half of its attempt, which leaves time for retries.
+/// The highest total load of a record's readers. It can be this close to `FULL_LOAD` and still leave time for retries,
+/// because a write is exposed to conflicts during only about half of its attempt.
 const CAPACITY: u64 = 8_000;
 
-/// A client merges the extensions of its readers, so their load has a limit. This many clients always fit.
+/// The number of clients whose readers always fit. A client merges the extensions of its readers into shared writes, so
+/// their combined load counts for at most `CAPACITY / MIN_CLIENTS`.
 const MIN_CLIENTS: u64 = 8;
 
 /// A client, as the other clients of a record see it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Client {
     pub(crate) id: u32,
-    /// How long it needs for a read and a write.
+    /// How long the client needs for a read and a write.
     pub(crate) attempt_time: Duration,
 }
 
@@ -28,7 +30,7 @@ pub(crate) struct Client {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Load {
     client: u32,
-    /// The share of the time, where [`FULL_LOAD`] is all of it.
+    /// The share of the time for which the record is busy. [`FULL_LOAD`] stands for 100%.
     share: u32,
 }
 

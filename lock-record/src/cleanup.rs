@@ -1,7 +1,7 @@
 //! Deletes unused records in the background. Each deletion is conditional, so it cannot remove a new grant.
 //!
-//! A client deletes the records that it has emptied, unless it uses them again soon. An occasional sweep finds those of
-//! clients that have crashed. Errors are ignored, since the next sweep repeats the work.
+//! A client deletes the records that it has emptied, unless it uses them again soon. An occasional sweep finds the
+//! records that crashed clients have left behind. Errors are ignored, since the next sweep repeats the work.
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,7 +17,8 @@ use crate::record::{RETENTION, Record};
 use crate::rules::is_abandoned;
 use crate::store::Store;
 
-/// How long an empty record is kept for the next grant, which then needs one write instead of two.
+/// How long an empty record is kept. A grant within this time does not have to create the record, so it needs one write
+/// instead of two.
 const REUSE_PERIOD: Duration = Duration::from_secs(5);
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -40,7 +41,7 @@ struct Deletion<V> {
 pub(crate) struct Cleanup<S: Store> {
     store: Arc<S>,
     emptied: Arc<Emptied<S::Version>>,
-    /// The first write starts it, so that a client that only reads deletes nothing.
+    /// The background task. It starts with the first write, so that a read-only client deletes nothing.
     task: Mutex<Option<AbortOnDropHandle<()>>>,
 }
 
@@ -116,9 +117,9 @@ async fn sweep<S: Store>(store: &S) {
     delete(store, abandoned).await;
 }
 
-/// Stops at the first error, to spare a server that is overloaded or denies deletions.
+/// Runs the deletions. It stops at the first error, to spare a server that is overloaded or denies deletions.
 async fn delete<S: Store>(store: &S, mut deletions: Vec<Deletion<S::Version>>) {
-    // The simulation needs an order that does not depend on a hash map.
+    // Sort the deletions, because the simulation has to be deterministic and the order of a hash map is not.
     deletions.sort_by(|one, other| one.key.name.cmp(&other.key.name));
     let delete_one =
         |deletion: Deletion<S::Version>| async move { store.delete(&deletion.key, &deletion.version).await };

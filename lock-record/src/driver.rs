@@ -22,11 +22,12 @@ use crate::store::{Snapshot, Store};
 use crate::store_access::StoreAccess;
 use crate::time::ServerTime;
 
-/// Calls that share a concurrency limit. Separate limits keep waiters and watches from delaying extensions.
+/// A group of calls that share a concurrency limit. Separate limits keep waiters and watches from delaying extensions.
 #[derive(Clone, Copy)]
 pub(crate) enum Lane {
     Holders,
-    /// A release also needs a permit of `Holders`. So only a few are ever ahead of an extension.
+    /// A release needs a permit of this lane first, and then a permit of `Holders`. So even with a backlog of releases,
+    /// only a few of them wait for `Holders` ahead of an extension.
     Releases,
     Others,
     Watches,
@@ -48,9 +49,10 @@ const ROUND_TRIPS_WITH_CONNECT: u32 = 5;
 
 #[expect(clippy::large_enum_variant, reason = "nearly every decision is a commit")]
 pub(crate) enum Decision<T> {
-    /// Create an empty record, and decide again. A delayed creation then grants nothing.
+    /// Create an empty record, and decide again. The record is created empty so that a write which arrives late cannot
+    /// create a grant.
     Create,
-    /// Write the record, if there is one, and then return the result.
+    /// Write the record if it is `Some`, and then return the result.
     Commit(Option<Record>, T),
 }
 
@@ -58,10 +60,11 @@ pub(crate) enum Decision<T> {
 #[derive(Clone, Copy)]
 pub(crate) struct Plan {
     pub(crate) lane: Lane,
-    /// The longest that the attempt may wait for another client. The request timeout limits that too.
+    /// The longest time that the attempt may wait for a pause that another client has requested. The wait is also
+    /// limited to a quarter of the request timeout.
     pub(crate) max_pause: Duration,
-    /// The owner of a claim whose release is the only change.
-    pub(crate) releases: Option<OwnerId>,
+    /// If the attempt does nothing but release one claim, the owner of that claim.
+    pub(crate) released_owner: Option<OwnerId>,
 }
 
 pub(crate) enum Attempted<T> {
@@ -74,9 +77,11 @@ pub(crate) enum Attempted<T> {
 pub(crate) enum Obstacle {
     /// Another client has requested a pause in the writes.
     Pause,
-    /// The record has changed since the attempt's read. A write that a proxy has resent also conflicts with itself.
+    /// The record has changed since the attempt's read. The change can be the attempt's own write, if a proxy has
+    /// resent that write.
     Conflict,
-    /// The record has changed since this client's last write. If it now has this nonce, the write was resent.
+    /// The attempt skipped its read, and the record has changed since this client's last write. `nonce` is the nonce
+    /// that the attempt wrote. If the record now has it, the write took effect and was then resent.
     ConflictWithoutRead { nonce: String },
 }
 
@@ -151,7 +156,7 @@ impl<S: Store> Driver<S> {
         key: &Key,
         decide: impl Fn(&Snapshot<S::Version>) -> Result<Decision<T>>,
     ) -> Result<T> {
-        let plan = Plan { lane: Lane::Others, max_pause: Duration::MAX, releases: None };
+        let plan = Plan { lane: Lane::Others, max_pause: Duration::MAX, released_owner: None };
         let mut retries = Retries::default();
         loop {
             match self.attempt(key, plan, &decide).await.map_err(|error| retries.fail(error))? {
@@ -175,8 +180,8 @@ impl<S: Store> Driver<S> {
         let holder_permit = if let Lane::Releases = plan.lane { Some(self.enter(Lane::Holders).await?) } else { None };
         let mut attempt = pin!(self.read_and_write(key, plan, decide));
         if let Lane::Holders = plan.lane {
-            // An extension keeps waiting after the request timeout. It then gives up its permit, so that a dead
-            // connection does not block other extensions.
+            // An extension keeps waiting for its response after the request timeout. But it gives up its permit at that
+            // point, so that a dead connection does not block other extensions.
             if let Ok(attempted) = timeout(self.request_timeout(), &mut attempt).await {
                 return attempted;
             }
@@ -193,7 +198,7 @@ impl<S: Store> Driver<S> {
         decide: impl Fn(&Snapshot<S::Version>) -> Result<Decision<T>>,
     ) -> Result<Attempted<T>> {
         let started_at = Instant::now();
-        let last_write = lock(&self.last_writes).take(key, plan.releases);
+        let last_write = lock(&self.last_writes).take(key, plan.released_owner);
         let skips_read = last_write.is_some() && self.store.can_skip_read();
         let mut snapshot = match last_write {
             Some(snapshot) if skips_read => snapshot,
@@ -247,6 +252,7 @@ impl<S: Store> Driver<S> {
         Ok(true)
     }
 
+    /// Runs `request`, and passes the duration of one round trip to `add`, which records it in the client's latency.
     async fn measure<T>(&self, add: fn(&mut Latency, Duration), request: impl Future<Output = Result<T>>) -> Result<T> {
         let round_trips = if self.store.needs_connection() { ROUND_TRIPS_WITH_CONNECT } else { 1 };
         let started_at = Instant::now();
@@ -270,10 +276,12 @@ impl<S: Store> Driver<S> {
         wait_for_permit(permits, timeouts, self.store.needs_connection()).await
     }
 
-    /// Waits until the record satisfies `condition`, or the subscription breaks. It does not detect an expiry.
+    /// Waits until the record satisfies `condition`, or the subscription breaks. An entry that merely expires does not
+    /// end the wait.
     pub(crate) async fn watch(&self, key: &Key, what: Watching, condition: impl Fn(Record, ServerTime) -> bool) {
         let Some(mut changes) = self.store.watch(key, what).await else { return pending().await };
-        // A failed read is ignored: returning would make each failed request trigger another one.
+        // A failed read is ignored. Returning would make the caller send a request, so that each failed request would
+        // trigger another one.
         let mut now = ServerTime(0);
         let mut read_revision = None;
         if let Ok(snapshot) = self.read(Lane::Watches, key).await {
@@ -289,7 +297,7 @@ impl<S: Store> Driver<S> {
             if is_stale {
                 continue;
             }
-            // The caller's next request reports an invalid record.
+            // If the record is invalid, end the watch. The caller's next request reports the error.
             let Ok(record) = change.record else { return };
             if condition(record, now) {
                 return;

@@ -1,8 +1,8 @@
 //! Caches a client's last write, so that a release can skip its read. The cached state may be outdated, so it is used
-//! only for a conditional write, whose success confirms it.
+//! only for a conditional write. If that write succeeds, the state was still current.
 //!
-//! An acquire or an extension must always read: a deadline that is computed from an old time would precede the end of
-//! the client's lease.
+//! An acquire or an extension must always read, because it needs the server's current time. With a deadline computed
+//! from an old time, the grant would expire before the client's lease does.
 use std::time::Duration;
 
 use lock_core::OwnerId;
@@ -13,13 +13,14 @@ use crate::key::Key;
 use crate::store::{Snapshot, Stored};
 use crate::time::ServerTime;
 
-/// A connection that was idle for longer may be dead, and only a read can be resent.
+/// How long a write is cached. A connection that was idle for longer may be dead. The first request on it then has to
+/// be a read, because a read can be resent and a write cannot.
 const MAX_AGE: Duration = Duration::from_secs(1);
 
 struct LastWrite<V> {
     snapshot: Snapshot<V>,
     holder: String,
-    /// The grant has not expired before this time.
+    /// The grant is certain to last until this time.
     held_until: Instant,
 }
 
@@ -35,7 +36,8 @@ impl<V> LastWrites<V> {
         Self { margin, writes: ExpiringMap::new(MAX_AGE) }
     }
 
-    /// `now` is from the read that was sent at `read_at`.
+    /// Caches `stored`, the result of a write. `now` is the server's time from the preceding read, which was sent at
+    /// `read_at`.
     pub(crate) fn insert(&mut self, key: &Key, stored: Stored<V>, now: ServerTime, read_at: Instant) {
         if let Ok(record) = &stored.record
             && let [entry] = &record.holders[..]
@@ -47,7 +49,7 @@ impl<V> LastWrites<V> {
         }
     }
 
-    /// Forgets the last write of `key`. Returns it if `owner` still holds the lock in that state.
+    /// Removes the cached write of `key`. Returns it if `owner` is its holder, and the grant cannot have expired yet.
     pub(crate) fn take(&mut self, key: &Key, owner: Option<OwnerId>) -> Option<Snapshot<V>> {
         let write = self.writes.take(key)?;
         let owner = owner?;

@@ -6,8 +6,8 @@
 //! Implement [`Store`], and [`RecordBackend`] provides locks, shared locks, periodic jobs and migration on it.
 //! `docs/writing-a-backend.md` has a complete example.
 
-// `rules` makes the decisions, with `queue` and `capacity`, and without I/O. `driver` runs them on a `store`, `batch`
-// merges concurrent calls, and `arbiter` resolves conflicts with other clients.
+// `rules` makes the decisions without any I/O, helped by `queue` and `capacity`. `driver` runs those decisions on a
+// `store`. `batch` merges concurrent calls, and `arbiter` resolves conflicts with other clients.
 mod arbiter;
 mod backend;
 mod batch;

@@ -17,17 +17,19 @@ pub struct Properties {
     /// What an acknowledged write survives. If this is `None`, the store is assumed to write to disk, and to assign any
     /// [revisions](TokenSource::Revision) by consensus.
     pub durability: Option<Durability>,
-    /// How many readers fit in a record, by default 256. Each reader needs up to 1 KiB, as does each of up to 16
-    /// waiters.
+    /// How many readers fit in a record, by default 256. Each reader needs up to 1 KiB. A record also stores up to 16
+    /// waiters, which need up to 1 KiB each.
     pub max_holders: usize,
-    /// How many extensions and releases a client runs concurrently, by default 16. It runs up to 16 other calls.
+    /// How many extensions and releases a client runs concurrently, by default 16. All other calls have a separate
+    /// limit of 16.
     pub holder_concurrency: usize,
     /// `Push` if the server notifies `watch` of each change.
     pub notice: Notice,
     /// Whether the store implements `delete`.
     pub can_delete: bool,
-    /// Whether all waiters queue, and can be listed. Each waiter then writes three times per TTL. By default, a waiter
-    /// queues only after another claim was granted the lock.
+    /// Whether writes are cheap enough for every waiter to enter the queue. If so, waiters can be listed, and each of
+    /// them writes three times per TTL. If not, which is the default, a waiter enters the queue only after another
+    /// claim has overtaken it.
     pub has_cheap_writes: bool,
 }
 
@@ -48,7 +50,7 @@ impl Properties {
         }
     }
 
-    /// Returns how far a reading of the time can be behind any server's clock. Each deadline includes it.
+    /// Returns how far a reading of the time can be behind any server's clock. This margin is added to each deadline.
     pub fn margin(&self) -> Duration {
         self.clock_step + self.clock_skew
     }
@@ -92,7 +94,7 @@ pub enum Durability {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TokenSource {
-    /// The [revision](crate::Stored::revision) that the granting write replaces.
+    /// The token is the [revision](crate::Stored::revision) that the record had before the write that grants the lock.
     Revision,
     /// The server's time in microseconds, or the last token plus 1 if that is higher.
     Clock,

@@ -1,7 +1,9 @@
-//! The best-effort order of a lock's waiters. It can only refuse a claim, so mutual exclusion does not depend on it.
+//! Orders a lock's waiters, on a best-effort basis. The queue can refuse a claim but never grants one, so mutual
+//! exclusion does not depend on it.
 //!
-//! Waiters are ordered by their *tickets*: the lock's highest token at their first refusal. The client keeps the
-//! ticket, so a waiter that does not fit, or whose entry is dropped, can enter later ahead of newer ones.
+//! Waiters are ordered by their *tickets*. A ticket is the lock's highest token at the time of the waiter's first
+//! refusal. The client keeps the ticket. So if the queue is full or the entry is dropped, the waiter can enter later,
+//! and still be ahead of newer waiters.
 use std::time::Duration;
 
 use lock_core::{Claim, Place};
@@ -10,17 +12,18 @@ use serde::{Deserialize, Serialize};
 use crate::capacity::Load;
 use crate::time::ServerTime;
 
-/// This limits the size of a record, and the writes that renew its entries.
+/// The maximum length of the queue. It limits the size of a record, and the number of writes that renew queue entries.
 const MAX_WAITERS: usize = 16;
 
-/// How long a free lock is reserved for the queue. A waiter polls at least every 2 s.
+/// How long a free lock is reserved for the queue. That is enough for a waiter to notice, since it polls at least every
+/// 2 s.
 pub(crate) const TURN: Duration = Duration::from_secs(3);
 
 /// The longest TTL of an entry, and so the longest time for which a crashed writer's entry blocks new readers.
 pub(crate) const MAX_TTL: Duration = Duration::from_secs(30);
 
-/// Returns how many waiters may queue if each writes once per `interval`. Their writes have to leave most of the time
-/// to grants, extensions and releases, which take `attempt_time`.
+/// Returns how many waiters may queue if each of them writes once per `interval`. `attempt_time` is the time for one
+/// read and write. The waiters have to leave the record free for grants, extensions and releases most of the time.
 pub(crate) fn affordable_length(interval: Duration, attempt_time: Duration) -> usize {
     const ATTEMPTS_PER_WRITE: u32 = 3;
     const ALWAYS_AFFORDABLE: Duration = Duration::from_secs(5);
@@ -33,8 +36,8 @@ pub(crate) fn affordable_length(interval: Duration, attempt_time: Duration) -> u
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Queue {
     pub(crate) waiters: Vec<Waiter>,
-    /// Unless the lock is granted or extended first, all entries expire at this time. So waiters that crash together
-    /// delay the others only once.
+    /// All entries expire at this time, unless a grant or an extension postpones it. So if several waiters crash
+    /// together, they delay the other clients by one turn in total, instead of one turn each.
     pub(crate) turn_ends: ServerTime,
 }
 
@@ -45,7 +48,7 @@ pub(crate) struct Waiter {
     pub(crate) ticket: u64,
     pub(crate) deadline: ServerTime,
     pub(crate) about: String,
-    /// The load that a reader will have. Later readers leave room for it.
+    /// For a reader, the load that it will cause once it holds the lock. Later readers leave room for that load.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) load: Option<Load>,
 }
@@ -59,19 +62,20 @@ impl Queue {
         self.waiters.iter().position(|waiter| waiter.owner == owner)
     }
 
-    /// Returns the position that a waiter has, or at which it would enter.
+    /// Returns the position of `owner` in the queue. If it has no entry, returns the position at which it would enter.
     pub(crate) fn position(&self, owner: &str, ticket: u64) -> usize {
         self.find(owner).unwrap_or_else(|| self.waiters.iter().take_while(|waiter| waiter.ticket <= ticket).count())
     }
 
-    /// Inserts a waiter, and returns whether it fits. In a full queue, it displaces the last waiter.
+    /// Inserts a waiter, and returns whether its position is within the maximum length. If the queue is full, the last
+    /// waiter is dropped.
     pub(crate) fn insert(&mut self, position: usize, waiter: Waiter) -> bool {
         self.waiters.insert(position, waiter);
         self.waiters.truncate(MAX_WAITERS);
         position < MAX_WAITERS
     }
 
-    /// Returns whether `owner` had an entry.
+    /// Removes the entry of `owner`, and returns whether there was one.
     pub(crate) fn remove(&mut self, owner: &str) -> bool {
         let Some(position) = self.find(owner) else { return false };
         self.waiters.remove(position);
@@ -87,7 +91,7 @@ impl Queue {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct WaiterState {
     pub(crate) ticket: u64,
-    /// Whether the record had an entry for it.
+    /// Whether the record had an entry for the waiter after its last request.
     pub(crate) is_stored: bool,
 }
 

@@ -12,19 +12,20 @@ use crate::traffic::{Pause, Traffic};
 
 const FORMAT: u64 = 1;
 
-/// How long a record is unused before any client may delete it. Tokens from the clock keep increasing after the
-/// deletion unless the clock is set back by more than this.
+/// How long a record must be unused before any client may delete it. Clock-based tokens keep increasing after the
+/// deletion, unless the clock is set back by more than this.
 pub(crate) const RETENTION: Duration = Duration::from_secs(15 * 60);
 
 /// All that is stored for one lock or watermark.
-// Safety must not depend on an optional field, since a client that does not know it drops it.
+// Safety must not depend on an optional field: a client that does not know the field drops it with its next write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Record {
     format: u64,
     /// The full name, since a store may have to shorten or hash its keys.
     pub name: LockName,
-    /// Differs in each write. Some stores keep the version if the content is unchanged.
+    /// A random value that differs in each write. It forces a new version on stores that keep the version if the
+    /// content is unchanged.
     pub nonce: String,
     /// The time of the read on which the last write was based.
     pub written: ServerTime,
@@ -32,21 +33,21 @@ pub struct Record {
     pub highest: u64,
     /// One writer or any number of readers, sorted by token.
     pub holders: Vec<Entry>,
-    /// The writer for which new readers are refused.
+    /// A writer that waits for the current readers to leave. While it is set, new readers are refused.
     pub waiter: Option<WaitingWriter>,
     #[serde(default, skip_serializing_if = "Queue::is_empty")]
     pub(crate) queue: Queue,
     #[serde(default, skip_serializing_if = "Traffic::is_idle")]
     pub(crate) traffic: Traffic,
-    /// The pause that a client has requested for another lock.
+    /// Set only in the record that stores a lock's pause requests: the pause that a client has requested for that lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) request: Option<Pause>,
-    /// A holder of another library. The store derives it from the service's native fields, and a write preserves those
-    /// fields unless this is `None`.
+    /// A holder that uses another lock library. The store derives this value from the service's native fields. A write
+    /// preserves those fields if this is `Some`, and may overwrite them if it is `None`.
     #[doc(hidden)]
     #[serde(skip)]
     pub foreign: Option<ForeignHolder>,
-    /// Whether another library has changed the store's own fields, so that they no longer show the holders.
+    /// Whether another library has changed the service's native fields, so that they no longer show the holders.
     #[doc(hidden)]
     #[serde(skip)]
     pub is_overwritten: bool,
@@ -62,14 +63,14 @@ pub struct Entry {
     pub shared: bool,
     /// The fencing token.
     pub token: FencingToken,
-    /// The grant has expired once a read returns this time.
+    /// The grant has expired once a read returns this server time or a later one.
     pub deadline: ServerTime,
     /// The claim's [`About`](lock_core::About), as text.
     pub about: String,
-    /// When half of its TTL has passed, so that its extension is overdue.
+    /// The time at which half of the grant's TTL has passed. From then on, its extension is overdue.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) due: Option<ServerTime>,
-    /// The milliseconds that its client needs for a read and a write.
+    /// How many milliseconds the holder's client needs for a read and a write.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) latency: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,7 +78,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Derives the TTL from `due`, which is half a TTL and the margin before the deadline.
+    /// Derives the TTL from `due`, using the fact that `deadline = due + ttl / 2 + margin`.
     pub(crate) fn ttl(&self, margin: Duration) -> Option<Duration> {
         let due = self.due?;
         let half_ttl = self.deadline.since(due + margin);
@@ -95,7 +96,7 @@ impl Entry {
 pub struct WaitingWriter {
     /// The claim's owner ID.
     pub owner: String,
-    /// The entry has expired once a read returns this time.
+    /// The entry has expired once a read returns this server time or a later one.
     pub deadline: ServerTime,
 }
 
@@ -104,10 +105,11 @@ pub struct WaitingWriter {
 pub struct ForeignHolder {
     /// The name by which it identifies itself.
     pub identity: String,
-    /// `None` if the time of its last renewal is unknown.
+    /// When its grant expires, or `None` if the time of its last renewal is unknown.
     pub deadline: Option<ServerTime>,
-    /// From this time on, a refused claim writes the record. The store then notes that it has observed the last
-    /// renewal, which gives a deadline or an earlier one. `None` if it has already done so.
+    /// From this time on, a refused claim writes the record, so that the store can note that the holder's last renewal
+    /// has been observed. That note gives the holder a deadline if it has none, and can otherwise make its deadline
+    /// earlier. `None` if the renewal has already been observed.
     pub observe_at: Option<ServerTime>,
 }
 
@@ -118,7 +120,7 @@ pub enum InvalidRecord {
     /// It is not a record, or belongs to another name.
     #[error("is damaged")]
     Damaged,
-    /// A later release has written it.
+    /// A newer version of this library has written it.
     #[error("has the unknown format {0}; upgrade this client")]
     UnknownFormat(u64),
 }
@@ -146,7 +148,7 @@ impl Record {
     ///
     /// # Errors
     ///
-    /// If `text` is anything else.
+    /// Returns an error if `text` is not a valid record in a known format.
     pub fn decode(text: &str) -> Result<Self, InvalidRecord> {
         #[derive(Deserialize)]
         struct Header {
@@ -170,13 +172,13 @@ impl Record {
         serde_json::to_string(self).expect("a record has only string keys")
     }
 
-    /// Returns the time after which this state may be deleted, for a store that expires records by itself. It is at
-    /// least 15 minutes after the last use, and `None` for a watermark that is set.
+    /// Returns the time after which this state may be deleted, for a store that expires records by itself. The time is
+    /// at least 15 minutes after the last use. Returns `None` for a watermark that is set, which must never expire.
     pub fn retain_until(&self, kind: Kind) -> Option<ServerTime> {
         if kind == Kind::Watermark && self.highest != 0 {
             return None;
         }
-        // A token from the clock is a time too, and the record has to outlast it.
+        // A clock-based token is also a time. The record has to be kept until the clock is well past it.
         let mut last_use = self.written.max(ServerTime(self.highest));
         for holder in &self.holders {
             last_use = last_use.max(holder.deadline);

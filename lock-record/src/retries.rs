@@ -27,8 +27,8 @@ impl Retries {
         self.first_retry_at.is_none()
     }
 
-    /// Converts an attempt's error to the call's. An earlier attempt may have taken effect despite its conflict,
-    /// because a write that a proxy has resent conflicts with itself.
+    /// Converts the error of one attempt to the error of the whole call. If there was an earlier attempt, the call may
+    /// have had an effect: when a proxy resends a write, the write takes effect and still reports a conflict.
     pub(crate) fn fail(&self, error: Error) -> Error {
         if self.first_retry_at.is_some() { error.with_possible_effect() } else { error }
     }

@@ -1,7 +1,8 @@
 //! The decisions of the protocol. They depend only on their arguments: there is no I/O, clock or randomness here.
 //!
-//! A claim is refused if a conflicting one holds the lock, or is ahead of it in the queue. The queue is best effort, so
-//! one writer at a time also keeps new readers out, as the record's `waiter`.
+//! A claim is refused if a conflicting claim holds the lock, or is ahead of it in the queue. The queue is only best
+//! effort, so a second mechanism keeps readers from starving writers: one waiting writer at a time is stored in the
+//! record's `waiter` field, and new readers are refused while it is there.
 use std::time::Duration;
 
 use lock_core::{
@@ -14,13 +15,15 @@ use crate::queue::{self, TURN, Waiter, WaiterState, affordable_length};
 use crate::record::{Entry, RETENTION, Record, WaitingWriter};
 use crate::time::ServerTime;
 
-/// How soon a waiter sends the request that enters the queue. Its first request only reads, so it gets a fast response.
+/// The delay between a waiter's first request and its second, which enters the queue. The first request only reads, so
+/// that it gets a fast response.
 const QUEUE_DELAY: Duration = Duration::from_millis(20);
 
 /// This many waiters may always queue, so that the queue is not empty after a grant.
 const MIN_QUEUE_LENGTH: usize = 2;
 
-/// Changes to one state of a lock's record. Their results hold only once [`finish`](Self::finish)'s record is written.
+/// A set of changes to one state of a lock's record. The results of its methods are valid only after the record that
+/// [`finish`](Self::finish) returns has been written.
 pub(crate) struct Transaction {
     properties: Properties,
     client: Client,
@@ -42,7 +45,7 @@ impl Transaction {
     ) -> Self {
         let record = stored.clone().at(now);
         let has_expired_entries = record != *stored;
-        // Restore the store's own fields if another library has overwritten them while the lock is held.
+        // Restore the service's native fields if another library has overwritten them while the lock is held.
         let needs_write = record.is_overwritten && record.foreign.is_none() && record.is_held();
         Self { properties, client, now, revision, record, has_expired_entries, needs_write }
     }
@@ -88,7 +91,8 @@ impl Transaction {
         if let Some(grant) = self.renew(claim) {
             return Extension::extended(grant.ttl);
         }
-        // A delayed extension must not restore a grant that was reported as lost.
+        // Write the removal of expired entries. Otherwise a delayed extension could still succeed, and revive a grant
+        // that was reported as lost.
         self.needs_write |= self.has_expired_entries;
         Extension::Lost
     }
@@ -98,13 +102,13 @@ impl Transaction {
         let was_waiting = self.record.waiter.take_if(|waiter| waiter.owner == owner).is_some();
         let was_queued = self.record.queue.remove(&owner);
         self.needs_write |= was_queued;
-        // A new version makes the claim's delayed writes fail.
+        // If the claim is `unsure`, one of its writes may still be in flight. A new version makes that write fail.
         self.needs_write |= was_waiting || claim.unsure;
         self.end_grants(|entry| entry.owner == owner)
     }
 
     pub(crate) fn force_release(&mut self, only: Option<FencingToken>) -> Release {
-        // A holder of another library has no token, so only a release of all holders ends its grant.
+        // A holder that uses another library has no token, so only a force-release without a token ends its grant.
         if only.is_none() && self.record.foreign.is_some() {
             self.record.foreign = None;
             self.record.holders.clear();
@@ -117,7 +121,7 @@ impl Transaction {
     fn end_grants(&mut self, should_end: impl Fn(&Entry) -> bool) -> Release {
         let was_held = self.record.holders.iter().any(&should_end);
         self.record.holders.retain(|entry| !should_end(entry));
-        // An entry that has expired by this server's clock may still be live by another's.
+        // Write the removal of expired entries too: by another server's clock, they may not have expired yet.
         self.needs_write |= was_held || self.has_expired_entries;
         if was_held { Release::Released } else { Release::NotHeld }
     }
@@ -220,7 +224,7 @@ impl Transaction {
         WaiterState { ticket, is_stored: self.record.is_awaited_by(&owner) }
     }
 
-    /// Returns whether the entry is worth a write, which can conflict with that of a holder.
+    /// Returns whether the waiter's queue entry is worth a write, given that this write can conflict with a holder's.
     fn should_queue(&self, claim: &Claim, waiter: &Waiter) -> bool {
         let Record { queue, holders, foreign, highest, .. } = &self.record;
         if foreign.is_some() || self.record.overdue_holders(self.now) > 0 {
@@ -243,7 +247,7 @@ impl Transaction {
         let was_refused_before = claim.place.is_some();
         let was_overtaken = *highest > waiter.ticket;
         let has_waited = if self.properties.has_cheap_writes { was_refused_before } else { was_overtaken };
-        // The rest of the wait needs time for two writes: one to enter the queue, and one to leave it.
+        // The rest of the wait has to be long enough for two writes: one to enter the queue, and one to leave it.
         has_waited && queue.waiters.len() < affordable_length(claim.remaining_wait / 2, attempt_time)
     }
 
@@ -259,7 +263,8 @@ impl Transaction {
             && waiter.shared
             && let Some(writer) = &self.record.waiter
         {
-            // The record's `waiter` does not keep out a reader that is queued ahead of it.
+            // A reader that is queued ahead of the waiting writer is not blocked by that writer. So a new reader has to
+            // enter behind the writer, and cannot enter at all if the writer is not in the queue.
             let Some(writer_position) = queue.find(&writer.owner) else { return };
             position = position.max(writer_position + 1);
         }
@@ -285,7 +290,8 @@ impl Transaction {
         let message = "the server's versions cannot be used as fencing tokens: expected integers below 2^53";
         let token = self.revision.and_then(|revision| FencingToken::new(revision).ok());
         let token = token.ok_or_else(|| Error::new(ErrorKind::Unsupported, message))?;
-        // The readers of one write have the same token.
+        // Readers that are granted in the same write share its revision as their token, so a reader that joins them
+        // need not exceed the record's highest token.
         let joins_reader = self.record.holders.last().is_some_and(|entry| entry.token == token);
         let must_exceed = if joins_reader { above } else { highest };
         token.check_rise(must_exceed).map_err(Error::without_effect)?;
@@ -300,7 +306,7 @@ fn ticket(record: &Record, claim: &Claim) -> u64 {
     }
 }
 
-/// Returns `None` for a writer.
+/// Returns the load of a reader, or `None` for a writer.
 fn load(claim: &Claim, client: Client) -> Option<Load> {
     if claim.mode == Mode::Shared { Some(Load::new(client, claim.ttl)) } else { None }
 }
@@ -325,7 +331,7 @@ fn is_available(record: &Record, claim: &Claim, client: Client) -> bool {
     Load::new(client, claim.ttl).fits(holder_loads.chain(waiter_loads))
 }
 
-/// Returns whether another request for `claim` could get a different result.
+/// Returns whether a watch should end, because another request for `claim` could now get a different result.
 pub(crate) fn ends_watch(record: &Record, claim: &Claim, client: Client, what: Watching) -> bool {
     let owner = claim.owner.to_string();
     if what == Watching::Grant {
@@ -339,8 +345,8 @@ pub(crate) fn ends_watch(record: &Record, claim: &Claim, client: Client, what: W
 pub(crate) fn is_abandoned(record: Record, now: ServerTime, tokens: TokenSource) -> bool {
     let cutoff = now.saturating_sub(RETENTION);
     // Without the record, the next token comes from the clock alone, which must be well past the last token.
-    let preserves_token = tokens == TokenSource::Clock && record.highest >= cutoff.as_micros();
-    record.written <= cutoff && !preserves_token && record.at(cutoff).is_empty()
+    let has_recent_token = tokens == TokenSource::Clock && record.highest >= cutoff.as_micros();
+    record.written <= cutoff && !has_recent_token && record.at(cutoff).is_empty()
 }
 
 #[cfg(test)]

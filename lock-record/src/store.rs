@@ -17,16 +17,17 @@ use crate::time::ServerTime;
 /// - **Keys** are compared byte by byte. A name has up to 512 bytes.
 /// - **A read** returns the latest committed write, never the state of a cache or a lagging replica.
 /// - **The time** is the server's, never the client's, and is within the [margin](Properties::margin) of all servers.
-///   If it can be further behind for a missing record, as an HTTP error's `Date` can, use [`Stored::with_time`].
-/// - **A write** is atomic, and [durable](Properties::durability) when it returns. It is not resent: an unknown outcome
-///   is `Unavailable`.
-/// - **A failure** is an error, never a missing record or a conflict.
+///   The time that comes with a missing record may lag by more than that, for example if it is the `Date` header of an
+///   HTTP error. In that case, use [`Stored::with_time`].
+/// - **A write** is atomic, and [durable](Properties::durability) when it returns. The store does not resend it. If its
+///   outcome is unknown, the store returns `Unavailable`.
+/// - **A failure** is reported as an error, never as a missing record or a conflict.
 ///
-/// Calls run concurrently and can be dropped at any await point, as the client does after its timeout. A dropped write
-/// may still take effect later. A connection that does not respond must not block later calls.
+/// Calls run concurrently, and can be dropped at any await point. For example, the client drops a call that has timed
+/// out. A dropped write may still take effect later. A connection that does not respond must not block later calls.
 ///
-/// `Suite::for_store` of the crate `lock-conformance` checks these rules, and those for versions, listings, deletions
-/// and watches.
+/// `Suite::for_store` of the crate `lock-conformance` checks these rules. It also checks the rules below for versions,
+/// listings, deletions and watches.
 #[async_trait]
 pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// Identifies one state of a record. It must not match a later state, even after a deletion. The record's
@@ -36,7 +37,7 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// Describes the store. The result depends only on its configuration.
     fn properties(&self) -> Properties;
 
-    /// Returns the current record, and a reading of the server's clock from during this call.
+    /// Returns the current record, and the server's time at some moment during this call.
     async fn read(&self, key: &Key) -> Result<Snapshot<Self::Version>>;
 
     /// Stores `record` if the current version is `previous`. If `previous` is `None`, the record must not exist.
@@ -52,42 +53,47 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// omit names that do not start with `prefix`. A store that cannot delete may also omit locks without holders.
     async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<Self::Version>>)>;
 
-    /// Deletes the record atomically if it still has this version. Another version, or no record, is not an error.
+    /// Deletes the record atomically if it still has this version. If the record has another version or is missing, the
+    /// call succeeds without deleting anything.
     ///
-    /// It is called only with [`Properties::can_delete`]. A store can instead delete records by itself, after
-    /// [`Record::retain_until`].
+    /// This method is called only if [`Properties::can_delete`] is set. Alternatively, a store can delete records by
+    /// itself after [`Record::retain_until`].
     async fn delete(&self, _key: &Key, _version: &Self::Version) -> Result<()> {
         Ok(())
     }
 
-    /// Subscribes to the states of a record, for a waiter (`Turn`) or for a holder or an observer (`Grant`). If this
-    /// returns `None`, the client only polls.
+    /// Subscribes to the states of a record. `_what` is `Turn` for a waiter, and `Grant` for a holder or an observer.
+    /// If this returns `None`, the client only polls.
     ///
-    /// The stream may skip all but the latest state. With `Push` in [`Properties::notice`], it must end if it could
-    /// miss the latest state, and must report a deleted record as a [new](Record::new) one.
+    /// The stream may skip any state except the latest. If [`Properties::notice`] is `Push`, two more rules apply: the
+    /// stream must end if it could miss the latest state, and it must report a deleted record as a [new](Record::new)
+    /// one.
     async fn watch(&self, _key: &Key, _what: Watching) -> Option<BoxStream<'static, Stored<Self::Version>>> {
         None
     }
 
-    /// Returns whether a release may skip its read, and replace a version that this client has just written. That
-    /// requires `write` to be safe without any check that `read` makes.
+    /// Returns whether a release may skip its read, and replace a version that this client has just written. Return
+    /// `true` only if `write` does not rely on any safety check that `read` makes.
     fn can_skip_read(&self) -> bool {
         false
     }
 
-    /// Returns whether all preflight checks use one test lock, although the store can delete. That suits a store whose
-    /// users often lack the permission to delete, and whose `diagnose` checks the permission to create.
+    /// Returns whether all preflight checks share one trial lock, even though the store can delete records. That suits
+    /// a store whose users often lack the permission to delete. Its `diagnose` should then check the permission to
+    /// create records.
     #[doc(hidden)]
     fn reuses_test_lock(&self) -> bool {
         false
     }
 
-    /// Checks that the server is reachable and safe for locks, when a client connects. Each short job waits for it.
+    /// Checks that the server is reachable and safe for locks. It runs whenever a client connects, so its duration adds
+    /// to that of every short job.
     async fn preflight(&self) -> Vec<Finding> {
         Vec::new()
     }
 
-    /// Runs the checks that only give advice, or are too expensive for each client, after `preflight` has passed.
+    /// Runs the checks that only give advice, or that are too expensive to run whenever a client connects. It is called
+    /// after `preflight` has passed.
     async fn diagnose(&self) -> Vec<Finding> {
         Vec::new()
     }
@@ -140,8 +146,8 @@ impl<V> Stored<V> {
         Self { revision: revision.into(), ..self }
     }
 
-    /// Sets the server's time during the [write](Store::write) that has created the record. The first grant then counts
-    /// from this time, unless the preceding read returned a later one.
+    /// Sets the server's time during the [write](Store::write) that created the record. The TTL of the first grant then
+    /// counts from this time, unless the preceding read returned a later one.
     #[must_use]
     pub fn with_time(self, time: ServerTime) -> Self {
         Self { time: Some(time), ..self }
@@ -169,7 +175,7 @@ impl<V> Snapshot<V> {
         Self { now, stored }
     }
 
-    /// Returns the record with its expired entries, or a new one if there is none.
+    /// Returns the stored record, including its expired entries. If no record is stored, returns a new one.
     pub(crate) fn record(&self, key: &Key) -> Result<Record> {
         let Some(stored) = &self.stored else { return Ok(Record::new(key.name.clone())) };
         if let Ok(other) = &stored.record

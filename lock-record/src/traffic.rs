@@ -1,12 +1,14 @@
-//! What a record stores about its recent writes, so that its clients can pause for one whose writes keep conflicting.
+//! What a record stores about its recent writes. It lets clients pause for a client whose writes keep conflicting.
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A time for which the other clients delay their writes. Each counts it from when it first sees the pause.
+/// A period in which all clients except the requester delay their writes. Each client counts the period from the moment
+/// when it first sees the pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pause {
     pub(crate) id: u32,
+    /// The ID of the client that has requested the pause.
     pub(crate) client: u32,
     pub(crate) millis: u64,
 }
@@ -24,7 +26,7 @@ pub(crate) struct Traffic {
     pub(crate) writes: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) pause: Option<Pause>,
-    /// The ID of the last pause, so that each request causes only one.
+    /// The ID of the last pause that was started. It keeps one request from causing a second pause.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) served: Option<u32>,
 }
@@ -34,7 +36,8 @@ impl Traffic {
         *self == Self::default()
     }
 
-    /// Records a check. It ends the current pause, and starts the requested one unless that has already taken place.
+    /// Records the result of a check for a requested pause. This ends the current pause, and starts the pause in
+    /// `request` unless that pause has been served before.
     pub(crate) fn serve(&mut self, request: Option<Pause>) {
         self.writes = 0;
         self.pause = request.filter(|request| Some(request.id) != self.served);

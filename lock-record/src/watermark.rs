@@ -20,7 +20,7 @@ pub(crate) async fn raise<S: Store>(driver: &Driver<S>, name: &LockName, to: u64
     driver.update(&key, decide).await
 }
 
-/// Writes 0, so that it needs no permission to delete.
+/// Clears a watermark by writing 0 instead of deleting its record, so that the client needs no permission to delete.
 pub(crate) async fn clear<S: Store>(driver: &Driver<S>, name: &LockName) -> Result<()> {
     let key = Kind::Watermark.key(name);
     let decide = |snapshot: &Snapshot<S::Version>| {
@@ -31,7 +31,7 @@ pub(crate) async fn clear<S: Store>(driver: &Driver<S>, name: &LockName) -> Resu
     driver.update(&key, decide).await
 }
 
-/// Fails if a record is invalid, since a migration must not skip it.
+/// Lists the watermarks that are set. Fails if a record is invalid, since a migration must not skip any watermark.
 pub(crate) async fn list<S: Store>(store: &S, after: Option<&LockName>) -> Result<Page<LockName>> {
     let (_, records) = store.list(Kind::Watermark, "").await?;
     let mut names = Vec::new();

@@ -1,4 +1,4 @@
-//! What a client cannot observe: when a decision needs a write, and what it stores. All times are in seconds.
+//! Tests what a client cannot observe: when a decision needs a write, and what it stores. All times are in seconds.
 use std::time::Duration;
 
 use super::*;
@@ -10,7 +10,7 @@ fn at(seconds: u32) -> ServerTime {
     ServerTime(0) + SECOND * seconds
 }
 
-/// With the margin of 2 s, its deadline is 32 s after its request.
+/// Returns a claim with a TTL of 30 s. With the margin of 2 s, its deadline is 32 s after its request.
 fn claim(mode: Mode) -> Claim {
     let mut claim = Claim::new("a".parse().unwrap(), SECOND * 30);
     claim.mode = mode;
@@ -26,7 +26,7 @@ enum Effect {
 }
 use Effect::{NoWrite, Write};
 
-/// Returns the result, and whether it has needed a write.
+/// Runs `decide` on `record` at the time `now`. Returns its result, and whether the record was written.
 fn run<T>(record: &mut Record, now: u32, decide: impl FnOnce(&mut Transaction) -> T) -> (T, Effect) {
     let properties = Properties { clock_skew: SECOND, ..Properties::new("nothing", SECOND) };
     let mut transaction = Transaction::new(properties, Client::default(), at(now), None, record);
@@ -164,7 +164,7 @@ fn a_record_is_abandoned_only_long_after_its_write_its_grant_and_its_token() {
     }
 }
 
-/// Sends a request of a claim that has been overtaken since it got `ticket`. Returns whether it has needed a write.
+/// Sends a request for a claim that has been overtaken since it got `ticket`. Returns whether the record was written.
 fn queue(record: &mut Record, now: u32, claim: &mut Claim, ticket: u64) -> bool {
     claim.place = Some(WaiterState { ticket, is_stored: false }.into_place());
     let (_, effect) = refuse(record, now, claim);
