@@ -18,8 +18,8 @@ pub enum Error {
         token: FencingToken,
         /// The token of the later holder.
         newer: FencingToken,
-        /// Whether the fence is not named after the lock, so that `newer` may belong to a different lock. The tokens of
-        /// two locks are not comparable: if they share a fence, it rejects valid holders.
+        /// True if the fence is not named after the lock. In that case, `newer` may belong to a different lock. The
+        /// tokens of two locks are not comparable, so a fence that two locks share rejects valid holders.
         may_be_other_lock: bool,
     },
     /// The holder of a shared lock tried to write. Other readers may hold the lock too.
@@ -33,7 +33,8 @@ pub enum Error {
     InvalidRecord(String),
     /// The store or its client failed, so a write may or may not have taken effect.
     ///
-    /// It can be downcast to the client's error type, such as `sqlx::Error` or `std::io::Error`, or to `ObjectError`.
+    /// The source can be downcast to the client's error type, such as `sqlx::Error` or `std::io::Error`, or to
+    /// `ObjectError`.
     #[error("the fenced store failed: {0}")]
     Store(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
@@ -48,13 +49,15 @@ impl Error {
         Self::Store(error.into())
     }
 
-    /// The message omits the stored value: something that is called "token" may be a credential.
+    /// Returns the error for a `place` that contains something other than a fencing token. The message omits the stored
+    /// value, because an application's field named "token" may contain a credential.
     pub(crate) fn not_a_token(place: impl fmt::Display) -> Self {
         Self::InvalidRecord(format!("{place} does not contain a fencing token, and was left unchanged"))
     }
 }
 
-/// Prints the message, and any causes that it does not contain. That is what `main` and `unwrap` show.
+/// Prints the message, followed by any causes that the message does not already contain. `main` and `unwrap` show
+/// errors with `Debug`, so this output has to be readable.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&with_causes(self))

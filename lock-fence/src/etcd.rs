@@ -80,7 +80,8 @@ impl EtcdFence {
         }
     }
 
-    /// Reads a key or a range, atomically with the check of the token. A range that covers the token's key returns it.
+    /// Reads a key or a range, atomically with the check of the token. If the range covers the key that stores the
+    /// token, the response includes that key.
     ///
     /// # Errors
     ///
@@ -113,7 +114,8 @@ impl EtcdFence {
         self.holder.check_may_write()?;
         let key = self.key.as_str();
         let token = self.holder.token.to_padded();
-        // The condition is inverted because every comparison with a missing key's value is false.
+        // The transaction tests for a newer token, and writes in its `else` branch. The opposite test would fail if the
+        // key is missing, because etcd evaluates every comparison with a missing key's value as false.
         let has_newer_token = Compare::value(key, CompareOp::Greater, token.as_str());
         let writes: Vec<TxnOp> = operations.into_iter().chain([TxnOp::put(key, token, None)]).collect();
         let txn = Txn::new().when([has_newer_token]).and_then([TxnOp::get(key, None)]).or_else(writes);
@@ -133,9 +135,9 @@ impl EtcdFence {
         Ok(responses)
     }
 
-    fn parse(&self, found: &GetResponse) -> Result<Record> {
-        let Some(found) = found.kvs().first() else { return Ok(Record::default()) };
-        Record::parse(found.value()).ok_or_else(|| self.not_a_token())
+    fn parse(&self, response: &GetResponse) -> Result<Record> {
+        let Some(pair) = response.kvs().first() else { return Ok(Record::default()) };
+        Record::parse(pair.value()).ok_or_else(|| self.not_a_token())
     }
 
     fn not_a_token(&self) -> Error {

@@ -18,14 +18,14 @@ impl Holder {
         Self { slot: lease.slot(), has_own_record: false, ..Self::for_lock(lease) }
     }
 
-    /// Returns the holder of `lease`, for a record that is named after its lock. The name of a permit's lock includes
-    /// its slot.
+    /// Returns the holder of `lease`, for a record that is named after its lock. The holder needs no `slot`, because
+    /// the name of a permit's lock already includes the slot.
     pub(crate) fn for_lock(lease: &Lease) -> Self {
         Self { token: lease.token(), is_reader: lease.mode() != Mode::Exclusive, slot: None, has_own_record: true }
     }
 
     /// Returns the record's name and the holder, for a store that keeps a separate record for each slot of a semaphore.
-    /// The slot becomes a part of the name, so the holder has none.
+    /// The slot becomes a part of the name, so the holder's `slot` is `None`.
     pub(crate) fn in_record(lease: &Lease, name: impl Into<String>) -> (String, Self) {
         let mut name = name.into();
         if let Some(slot) = lease.slot() {

@@ -1,4 +1,4 @@
-//! The tokens that a resource has seen, the rule that admits a holder, and their text form.
+//! The tokens that a resource has seen, the text form of those tokens, and the rule that admits a holder.
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -10,8 +10,10 @@ use crate::holder::Holder;
 /// The length of [`FencingToken::to_padded`].
 pub(crate) const DIGITS: usize = 20;
 
-/// As text, it is `TOKEN[ WRITTEN][ SLOT:TOKEN]...`, with zero-padded tokens and 0 for none. `WRITTEN` is omitted if it
-/// equals `TOKEN`, so the record of an exclusive lock is just its token.
+/// The highest tokens that a resource has seen.
+///
+/// The text form is `TOKEN[ WRITTEN][ SLOT:TOKEN]...`. Tokens are zero-padded, and 0 stands for no token. `WRITTEN` is
+/// omitted if it equals `TOKEN`, so the record of an exclusive lock is just its token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Record {
     /// The highest token of any reader or writer.
@@ -32,7 +34,7 @@ impl Record {
         holder.check_against(highest_conflicting)
     }
 
-    /// Returns the record after `holder` has entered, unless it is stale.
+    /// Returns the record as it is after `holder` has entered. Fails if the holder is stale.
     pub(crate) fn admit(&self, holder: Holder) -> Result<Self> {
         self.check(holder)?;
         let mut record = self.clone();

@@ -10,7 +10,8 @@ use crate::error::{Error, Result};
 /// Linux's limit on the symbolic links in one path.
 const MAX_LINKS: usize = 40;
 
-/// Returns the absolute path of the file itself, so that a symbolic link shares its token and is not replaced.
+/// Returns the absolute path of a file, following symbolic links. A link thus uses the same token file as its target,
+/// and a write replaces the target instead of the link.
 pub(super) fn resolve(path: &Path) -> Result<PathBuf> {
     let mut path = path::absolute(path).map_err(failed(path))?;
     for _ in 0..MAX_LINKS {
@@ -26,7 +27,8 @@ pub(super) fn resolve(path: &Path) -> Result<PathBuf> {
     Err(Error::Unsupported(format!("cannot fence {}: it is not a regular file", path.display())))
 }
 
-/// Replaces a file atomically and durably. The caller needs exclusive use of `temporary`, in the same directory.
+/// Replaces a file atomically and durably. `temporary` must be in the same directory as `path`, and the caller must
+/// have exclusive use of it.
 pub(super) fn replace(path: &Path, content: &[u8], temporary: &Path) -> io::Result<()> {
     if_exists(fs::remove_file(temporary))?;
     if let Err(error) = write_and_rename(path, content, temporary) {
@@ -48,14 +50,14 @@ fn write_and_rename(path: &Path, content: &[u8], temporary: &Path) -> io::Result
 fn create_like(path: &Path, model: &Path) -> io::Result<File> {
     let mut options = File::options();
     options.write(true).create_new(true);
-    let Some(model) = if_exists(model.metadata())? else { return options.open(path) };
-    // Other users must not be able to open it before it has its final permissions.
+    let Some(metadata) = if_exists(model.metadata())? else { return options.open(path) };
+    // Other users must not be able to open the file before it has its final permissions.
     #[cfg(unix)]
     options.mode(0o600);
     let file = options.open(path)?;
     #[cfg(unix)]
-    copy_ownership(&file, &model);
-    file.set_permissions(model.permissions())?;
+    copy_ownership(&file, &metadata);
+    file.set_permissions(metadata.permissions())?;
     Ok(file)
 }
 

@@ -16,17 +16,18 @@ use crate::error::{Error, Result};
 use crate::file_name::file_name;
 use crate::holder::Holder;
 
-/// The OS lock is polled, because a thread that waits for it cannot be cancelled.
+/// How often an operation retries the OS lock. It polls, because a thread that blocks on the lock cannot be cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The usual limit of a file name, less the longest suffix.
+/// The maximum length of a fenced file's name: the usual limit of 255 bytes, minus the longest suffix that is appended.
 const MAX_NAME: usize = 255 - ".token.new".len();
 
 /// A fence around a local file. The file `PATH.token` stores the token.
 ///
-/// Each operation holds the OS lock of that file from the check until it has finished. A process that is paused in an
-/// operation blocks the others until it resumes or exits, so add a timeout if that matters. The fence works on a
-/// network file system if its locks do. It needs a tokio runtime with timers.
+/// Each operation holds the OS lock of `PATH.token` from the check of the token until the operation has finished. A
+/// process that is paused in an operation blocks the other processes until it resumes or exits, so add a timeout if
+/// that matters. The fence works on a network file system if file locks work there. It needs a tokio runtime with
+/// timers.
 ///
 /// ```no_run
 /// # async fn example(locks: lock_core::LockClient)
@@ -94,7 +95,7 @@ impl FileFence {
 
     async fn enter_as(path: PathBuf, holder: Holder) -> Result<Self> {
         let fence = Self { path: unblock(move || resolve(&path)).await?, holder };
-        fence.run(|_, tokens| tokens.sync()).await?;
+        fence.run(|_, token_file| token_file.sync()).await?;
         Ok(fence)
     }
 
@@ -128,8 +129,8 @@ impl FileFence {
         self.run(move |path, _| replace(path, &content, &with_suffix(path, ".token.new"))).await
     }
 
-    /// Checks the token and runs `work` under the OS lock. The lock is held only within one blocking task, so that a
-    /// future which is not polled cannot keep it.
+    /// Checks the token and runs `work` under the OS lock. One blocking task both acquires and releases that lock, so a
+    /// future that is no longer polled cannot keep it.
     async fn run<T, W>(&self, work: W) -> Result<T>
     where
         T: Send + 'static,
@@ -138,11 +139,12 @@ impl FileFence {
         let operation = Arc::new(Operation { path: self.path.clone(), holder: self.holder, work });
         loop {
             let operation = Arc::clone(&operation);
+            // Returns `Ok(None)` if another operation holds the OS lock.
             let attempt = move || {
                 let Operation { path, holder, work } = &*operation;
-                let Some(mut tokens) = TokenFile::try_lock(path)? else { return Ok(None) };
-                tokens.admit(*holder)?;
-                work(path, &tokens).map(Some).map_err(failed(path))
+                let Some(mut token_file) = TokenFile::try_lock(path)? else { return Ok(None) };
+                token_file.admit(*holder)?;
+                work(path, &token_file).map(Some).map_err(failed(path))
             };
             match unblock(attempt).await? {
                 Some(result) => return Ok(result),

@@ -1,9 +1,11 @@
 //! The record of a fenced file.
 //!
-//! `PATH.token` contains only the highest token, which is all that a program without readers or permits needs. Readers
-//! and permits also store the full [`Record`] in `PATH.token.all`. That file's writer token is valid only while both
-//! files have the same highest token; otherwise the highest token is assumed to be a writer's. So a crash between the
-//! updates of the two files can reject current readers, but never admits a stale one.
+//! `PATH.token` contains only the highest token. That is enough for a program that uses neither shared locks nor
+//! semaphores. Readers and the holders of permits also store the full [`Record`] in `PATH.token.all`.
+//!
+//! The writer token in `PATH.token.all` is valid only while both files have the same highest token. If they differ, the
+//! token in `PATH.token` is assumed to be a writer's. So after a crash between the updates of the two files, the fence
+//! may reject current readers, but it never admits a stale one.
 use std::fs::{File, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
@@ -13,17 +15,18 @@ use crate::error::{Error, Result};
 use crate::holder::Holder;
 use crate::record::{Record, padded};
 
-/// More than a record with the 256 slots of the largest semaphore.
+/// The most that is read from a token file. It is enough for a record with the 256 slots of the largest semaphore.
 const MAX_BYTES: u64 = 8192;
 
-/// `PATH.token`, with its OS lock held. It is updated in place, because the lock belongs to the inode.
+/// The open file `PATH.token`, with its OS lock held. The file is updated in place instead of being replaced, because
+/// the lock belongs to the inode.
 pub(super) struct TokenFile {
     file: File,
     path: PathBuf,
 }
 
 impl TokenFile {
-    /// Returns `None` if another operation holds the lock.
+    /// Opens and locks the token file of `fenced`. Returns `None` if another operation holds the lock.
     pub(super) fn try_lock(fenced: &Path) -> Result<Option<Self>> {
         let path = with_suffix(fenced, ".token");
         let file = File::options().read(true).write(true).create(true).truncate(false).open(&path);
@@ -65,7 +68,8 @@ impl TokenFile {
         self.sync()
     }
 
-    /// Makes the record durable. An unchanged one needs this too, if the attempt that wrote it was interrupted.
+    /// Makes the record durable. This is needed even if the record is unchanged, because the attempt that wrote it may
+    /// have been interrupted before its own sync.
     pub(super) fn sync(&self) -> io::Result<()> {
         self.file.sync_data()?;
         sync_directory_of(&self.path)
@@ -74,7 +78,8 @@ impl TokenFile {
 
 impl Drop for TokenFile {
     fn drop(&mut self) {
-        // Closing is not enough while a forked child has a copy of the descriptor.
+        // Unlock explicitly: closing the file does not release the lock while a forked child has a copy of the
+        // descriptor.
         let _ = self.file.unlock();
     }
 }

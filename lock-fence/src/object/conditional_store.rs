@@ -57,7 +57,7 @@ impl ConditionalStore {
 
 impl fmt::Debug for ConditionalStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // A store's own output can include credentials.
+        // The inner store is omitted, because its `Debug` output can include credentials.
         f.debug_struct("ConditionalStore").finish_non_exhaustive()
     }
 }

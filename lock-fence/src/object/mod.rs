@@ -20,16 +20,19 @@ use crate::file_name::file_name;
 use crate::holder::Holder;
 use crate::record::{DIGITS, Record};
 
-/// Limits the retries in case a cache or a proxy keeps returning a version that the store does not accept. A real
-/// conflict means that another holder has made progress, so the limit exceeds the size of the largest semaphore.
+/// Limits the retries, in case a cache or a proxy keeps returning a version that the store does not accept. Real
+/// conflicts should not reach the limit. Each of them means that another holder has made progress, and the limit
+/// exceeds the number of holders of the largest semaphore.
 const MAX_ATTEMPTS: usize = 300;
 
 /// A fence around one object, in a store such as Amazon S3, Google Cloud Storage or Azure Blob Storage.
 ///
-/// The object's first line stores the token, because S3 distinguishes versions only by their content. The fence adds
-/// and removes that line, but other programs see it. A new holder downloads and uploads the whole object to enter. The
-/// object keeps its content headers and user metadata. Its tags, ACL, storage class and encryption key are reset to the
-/// defaults, because `object_store` cannot read them.
+/// The token is stored in the object's first line, because S3 distinguishes versions only by their content. The fence
+/// adds that line when it writes and removes it when it reads, but other programs see it.
+///
+/// To enter, a new holder downloads and uploads the whole object. The object keeps its content headers and user
+/// metadata. Its tags, ACL, storage class and encryption key are reset to the defaults, because `object_store` cannot
+/// read them.
 ///
 /// ```
 /// # use lock_fence::{ConditionalStore, ObjectFence};
@@ -50,7 +53,8 @@ pub struct ObjectFence {
     store: ConditionalStore,
     path: Path,
     holder: Holder,
-    /// Lets a write skip the download of the object. If it is outdated, the write's condition fails.
+    /// The version that this fence last read or wrote. It lets a write skip the download of the object. If the version
+    /// is outdated, the write's condition fails.
     last_seen: Arc<Mutex<Version>>,
 }
 
@@ -84,8 +88,9 @@ impl ObjectFence {
     ///
     /// **All holders must use the same lock.** For a fence per lock, use [`enter_for_lock`](Self::enter_for_lock).
     ///
-    /// A missing object is created without data. In an object without a token line, all content is data. **A first line
-    /// of 20 digits is taken for a token**, so insert a line of 20 zeros before data that can start with one.
+    /// A missing object is created without data. If an object has no token line, all of its content is data. **A first
+    /// line of 20 digits is interpreted as a token.** If your data can start with such a line, insert a line of 20
+    /// zeros before the data.
     ///
     /// # Errors
     ///
@@ -133,8 +138,9 @@ impl ObjectFence {
 
     /// Replaces the object's data, atomically with the check of the token.
     ///
-    /// `object_store` resends a request whose response was lost. If the first one took effect and a later holder enters
-    /// before the second one, the result is [`Error::Stale`], although that holder has read the data.
+    /// A write can take effect and still return [`Error::Stale`]. `object_store` resends a request whose response was
+    /// lost. If a later holder enters between the original request and the resent one, that holder reads the new data,
+    /// and the resent request is rejected.
     ///
     /// # Errors
     ///
@@ -176,7 +182,8 @@ impl ObjectFence {
         Ok((version, data))
     }
 
-    /// Checks the token against `old`, and replaces that version. Returns `false` if it is not the current one.
+    /// Checks the token against `old`, and replaces that version. Returns `false` if `old` is no longer the current
+    /// version.
     async fn try_put(&self, old: Version, data: &Bytes) -> Result<bool> {
         let record = old.record.admit(self.holder)?;
         let payload = PutPayload::from_iter([Bytes::from(format!("{record}\n")), data.clone()]);
@@ -198,7 +205,8 @@ impl ObjectFence {
             return Ok((record, content.slice(end + 1..)));
         }
         let starts_with_token = line.get(..DIGITS).and_then(Record::parse).is_some();
-        // Programs that fence the object themselves may have started it with the line "0".
+        // The line "0" is ambiguous too: a program that fences the object without this crate may have written it as the
+        // initial token.
         if line == b"0" || starts_with_token {
             return Err(Error::InvalidRecord(format!(
                 "the first line of the object {:?} could be a token line or data: if it is data, insert a line of \

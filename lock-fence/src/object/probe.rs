@@ -10,11 +10,11 @@ use super::error::io_error_kind;
 
 const WRITES_PER_ROUND: u8 = 3;
 
-/// How many connections MinIO can have closed in one round: one for each write that conflicts.
+/// The most connections that MinIO closes in one round: one for each write that conflicts.
 const MAX_CLOSED_CONNECTIONS: u8 = WRITES_PER_ROUND - 1;
 
-/// Writes one new object. Each round sends two overlapping writes and then a third, all with the same condition, and
-/// exactly one must succeed. The first round creates the object, and the others replace it.
+/// A test of conditional writes on one new object. Each round sends two overlapping writes and then a third, all with
+/// the same condition, and exactly one must succeed. The first round creates the object, and later rounds replace it.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Probe {
@@ -22,7 +22,8 @@ pub struct Probe {
     pub path: Path,
     /// The number of rounds.
     pub rounds: u8,
-    /// The size of an overlapping write. Its upload has to last until the server has begun the other one.
+    /// The size of each overlapping write. It must be large enough that one upload is still running when the server
+    /// begins to process the other.
     pub overlap_bytes: usize,
     /// Passed to the HTTP client with each overlapping write.
     pub overlap_extensions: Extensions,
@@ -44,7 +45,7 @@ impl Probe {
     /// The fault of a store that has accepted no write of a round.
     pub const REJECTS_ALL: &str = "rejects writes whose condition holds";
 
-    /// Returns a probe for any HTTP client, with a random name in `directory`.
+    /// Returns a probe whose object has a random name in `directory`. Its settings work with any HTTP client.
     pub fn new(directory: Path) -> Self {
         let path = directory.join(format!(".fence-probe-{}", OwnerId::random()));
         Self { path, rounds: 3, overlap_bytes: 1 << 20, overlap_extensions: Extensions::new() }
@@ -85,7 +86,8 @@ impl Probe {
         Ok(AcceptedWrites { overlapping, later })
     }
 
-    /// Retries a write on a closed connection. MinIO closes a connection after a conflict without announcing it.
+    /// Sends a write, and retries it if its connection turns out to be closed. MinIO closes a connection after a
+    /// conflict without announcing that.
     async fn put(&self, store: &dyn ObjectStore, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
         for _ in 0..MAX_CLOSED_CONNECTIONS {
             match store.put_opts(&self.path, payload.clone(), options.clone()).await {

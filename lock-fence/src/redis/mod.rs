@@ -12,7 +12,8 @@ use crate::holder::Holder;
 
 static SCRIPT: Lazy<Script> = Lazy::new(|| Script::new(include_str!("fence.lua")));
 
-/// Lua's `unpack` fails at about 8,000 values, by which time the earlier commands would have been applied.
+/// The maximum length of one command, including its name. Lua's `unpack` fails at about 8,000 values. The length is
+/// checked before the script runs, because a failure in the script would leave the earlier commands applied.
 const MAX_WORDS: usize = 7900;
 
 /// A fence around Redis keys. The field `token` of a hash stores the token, and the hash may also contain data.
@@ -44,8 +45,8 @@ pub struct RedisFence<C> {
 
 impl<C: ConnectionLike + Clone> RedisFence<C> {
     /// Enters the fence of the lease's lock: the hash whose key is `prefix` followed by the lock's name. If the server
-    /// also stores the locks, choose a prefix that differs from theirs. In a cluster, give the lock's name the hash tag
-    /// of the data.
+    /// also stores the locks, choose a prefix that differs from the prefix of the lock keys. In a cluster, the lock's
+    /// name must contain the same hash tag as the keys of the data.
     ///
     /// # Errors
     ///
@@ -62,8 +63,9 @@ impl<C: ConnectionLike + Clone> RedisFence<C> {
     ///
     /// **All holders must use the same lock.** For a fence per lock, use [`enter_for_lock`](Self::enter_for_lock).
     ///
-    /// The fence lasts only as long as the hash, which must not expire or be evicted. It survives a crash of the server
-    /// only with `appendonly yes` and `appendfsync always`, and a failover only if the replica has received it.
+    /// The fence lasts only as long as the hash, which must not expire or be evicted. The token survives a crash of the
+    /// server only with `appendonly yes` and `appendfsync always`. It survives a failover only if the replica has
+    /// received it.
     ///
     /// # Errors
     ///
@@ -85,15 +87,15 @@ impl<C: ConnectionLike + Clone> RedisFence<C> {
         Ok(fence)
     }
 
-    /// Runs `commands` atomically with the check of the token, and returns their responses as
-    /// [`Pipeline::query_async`] does. They must only read, which the fence does not check.
+    /// Runs `commands` atomically with the check of the token, and returns their responses as [`Pipeline::query_async`]
+    /// does. The commands must be read-only. The fence does not verify that they are.
     ///
     /// # Errors
     ///
     /// As for [`enter`](Self::enter). Also:
     ///
-    /// - [`Error::Unsupported`] if a command has more than 7,900 arguments, or is a `SET` of the hash or an `HSET` of
-    ///   its token. No command has run.
+    /// - [`Error::Unsupported`] if a command has more than 7,900 arguments, or would overwrite the token: a `SET` of
+    ///   the fence's key, or an `HSET` of its field `token`. In that case, none of the commands has run.
     /// - [`Error::Store`] if a command fails, even with [`Pipeline::ignore_errors`], or if the responses cannot be
     ///   converted to `T`.
     ///
@@ -176,7 +178,8 @@ impl<C> fmt::Debug for RedisFence<C> {
     }
 }
 
-/// Passes the script's responses to the pipeline, which alone knows which of them the caller ignores.
+/// A fake connection that replays the script's responses to the caller's pipeline. The pipeline has to convert them,
+/// because only it knows which responses the caller ignores.
 struct Responses(Vec<Value>);
 
 impl ConnectionLike for Responses {

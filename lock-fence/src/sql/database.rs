@@ -10,19 +10,22 @@ use super::dialect::Dialect;
 /// This trait is sealed.
 pub trait SqlDatabase: Driver {}
 
-/// The operations that a fence needs. With sqlx's own traits, each public signature would need several more bounds.
+/// The operations that a fence needs. This trait wraps sqlx's own traits, which would add several bounds to each public
+/// signature.
 ///
-/// The `text` of a statement consists only of string literals, the crate's and the caller's.
+/// The `text` of a statement is built only from string literals, which come from this crate or from the caller. That is
+/// why it can be passed to `AssertSqlSafe`.
 #[async_trait]
 pub trait Driver: sqlx::Database {
     const DIALECT: Dialect;
 
-    /// Makes a connection commit each statement, and checks that `table` is suitable.
+    /// Turns on autocommit for a connection, and checks that `table` is suitable for a fence.
     async fn prepare(_connection: &mut PoolConnection<Self>, _table: &str) -> crate::error::Result<()> {
         Ok(())
     }
 
-    /// Wraps a query so that the primary executes it. If a standby does, each row has `is_standby` = 1.
+    /// Rewrites a query so that the primary executes it. If a standby executes it anyway, each row has `is_standby` =
+    /// 1.
     fn on_primary(query: String) -> String;
 
     /// Runs an `UPDATE` like [`change`](Self::change), and commits it durably whatever the connection's settings are.
@@ -38,8 +41,10 @@ pub trait Driver: sqlx::Database {
         arguments: Self::Arguments,
     ) -> Result<Vec<Self::Row>>;
 
-    /// Decodes a nullable integer column, whose name is matched without case because SQLite reports it as declared.
-    /// `Integer::read` names the possible results.
+    /// Decodes a nullable integer column. Returns `None` if the column is missing or has another type, and `Some(None)`
+    /// if it is null. `Integer::read` converts this result to an enum.
+    ///
+    /// The column's name is matched case-insensitively, because SQLite reports it in the case in which it was declared.
     fn integer(row: &Self::Row, column: &str) -> Option<Option<i64>>;
 
     fn encode_integer(arguments: &mut Self::Arguments, value: i64) -> Result<(), BoxDynError>;

@@ -22,7 +22,7 @@ use crate::record::{Record, token_or_zero};
 /// The SQLSTATE of a statement that conflicts with a concurrent one, at `repeatable read` or `serializable`.
 const SERIALIZATION_FAILURE: &str = "40001";
 
-/// The value of `written` in [`SqlFence::select_or_insert`] if the table has no such column.
+/// The value that [`SqlFence::select_or_insert`] returns for `written` if the table has no such column.
 const NO_COLUMN: i64 = -1;
 
 /// The locking clause of a query that locks no row.
@@ -30,10 +30,12 @@ const NO_LOCKING: &str = "";
 
 /// A fence around SQL tables, which checks the token inside your own transactions. A row stores the token.
 ///
-/// A write transaction locks that row, so the next holder waits to enter until it has ended, and then sees its changes.
-/// A holder that is paused in one blocks the next holder. On PostgreSQL, `idle_in_transaction_session_timeout` limits
-/// that wait. On SQLite, the wait fails after the connection's `busy_timeout`, and on MySQL after
-/// `innodb_lock_wait_timeout`.
+/// A write transaction locks that row. The next holder therefore cannot enter until the transaction has ended, and then
+/// sees its changes.
+///
+/// A holder that is paused in a write transaction blocks the next holder. On PostgreSQL,
+/// `idle_in_transaction_session_timeout` limits that wait. On SQLite, the wait fails after the connection's
+/// `busy_timeout`, and on MySQL after `innodb_lock_wait_timeout`.
 ///
 /// ```no_run
 /// # use lock_fence::SqlFence;
@@ -81,10 +83,11 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     ///
     /// **All holders must use the same lock.** For a fence per lock, use [`enter_for_lock`](Self::enter_for_lock).
     ///
-    /// It takes a pool and not a transaction, because a rollback would admit them again. For the same reason, its
-    /// commit waits for the disk and for the synchronous standbys, whatever `synchronous_commit` or SQLite's
-    /// `synchronous` is set to. It also succeeds if an administrator cancels the wait for a standby. On MySQL, the
-    /// server's settings decide whether the commit is durable.
+    /// This method takes a pool and not a transaction, because a rollback would admit the earlier holders again. So
+    /// would a commit that is lost in a crash. The commit therefore waits for the disk and for the synchronous
+    /// standbys, regardless of PostgreSQL's `synchronous_commit` or SQLite's `synchronous` setting. If an administrator
+    /// cancels the wait for a standby, this method still succeeds. On MySQL, the server's settings decide whether the
+    /// commit is durable.
     ///
     /// # Errors
     ///
@@ -113,8 +116,9 @@ impl<DB: SqlDatabase> SqlFence<DB> {
 
     /// Begins a transaction for queries, and checks the token in it.
     ///
-    /// All of its queries see the snapshot in which the token was checked, so it needs no row lock. Except on SQLite it
-    /// is read-only, and runs on the primary. To read and write in one transaction, use [`write`](Self::write).
+    /// All queries of the transaction see the snapshot in which the token was checked, so it needs no row lock. On
+    /// PostgreSQL and MySQL, the transaction is read-only and runs on the primary. To read and write in one
+    /// transaction, use [`write`](Self::write).
     ///
     /// # Errors
     ///
@@ -131,7 +135,8 @@ impl<DB: SqlDatabase> SqlFence<DB> {
 
     /// Checks the token inside your `transaction`, and returns it for your statements and its commit.
     ///
-    /// Begin it after entering. On MySQL, an earlier snapshot can lack the previous holder's changes.
+    /// Begin the transaction after entering the fence. On MySQL, a transaction that began earlier can have a snapshot
+    /// that lacks the previous holder's changes.
     ///
     /// # Errors
     ///
@@ -142,7 +147,8 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     /// Dropping the future drops the transaction, which sqlx rolls back when it next uses the connection.
     pub async fn write<'c>(&self, mut transaction: Transaction<'c, DB>) -> Result<Transaction<'c, DB>> {
         if let Err(error) = self.admit_writer(&mut transaction).await {
-            // A dropped transaction on the caller's own connection would keep its locks, and block the next holder.
+            // Roll back explicitly. If the transaction is on the caller's own connection and is merely dropped, it
+            // keeps its locks, and blocks the next holder.
             let _ = transaction.rollback().await;
             return Err(error);
         }
@@ -153,7 +159,8 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     async fn admit_writer(&self, connection: &mut DB::Connection) -> Result<()> {
         self.holder.check_may_write()?;
         if DB::DIALECT.ignores_unchanged_rows {
-            // Change the row, so that a cluster detects a conflict. The next statement restores the token.
+            // If the row already has this token, the `UPDATE` below leaves it unchanged, and a cluster would not detect
+            // a conflict with it. So decrement the token first. The `UPDATE` below restores it.
             let text = format!(
                 "UPDATE {} SET token = token - 1 WHERE {} AND token = $2",
                 self.row.table,
@@ -178,7 +185,8 @@ impl<DB: SqlDatabase> SqlFence<DB> {
         }
     }
 
-    /// Reads the row before it changes it, so that a column with other data is not overwritten.
+    /// Makes one attempt to record the token. It reads the row first, so that a column that contains other data is not
+    /// overwritten.
     async fn try_enter(&mut self, connection: &mut DB::Connection) -> Result<()> {
         let found = match self.row.key {
             Key::Name(_) => {
@@ -214,8 +222,9 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     }
 
     async fn select_or_insert(&self, connection: &mut DB::Connection) -> Result<Vec<DB::Row>> {
-        // If the table lacks the column, the name resolves to the outer query's. `SELECT *` would fail on a connection
-        // that has cached the schema from before the column was added.
+        // This detects whether the table has the column `written`. If it does not, `written` in the innermost `SELECT`
+        // resolves to `fallback.written`, which is `NO_COLUMN`. A plain `SELECT *` would fail on a connection that
+        // cached the table's schema before the column was added.
         let columns = &format!(
             "token, (SELECT CAST((SELECT written FROM {} WHERE name = $1) AS {}) \
              FROM (SELECT {NO_COLUMN} AS written) AS fallback) AS written",
@@ -236,7 +245,7 @@ impl<DB: SqlDatabase> SqlFence<DB> {
     /// `token`.
     fn update(&self) -> Result<(String, DB::Arguments)> {
         let changes = if self.holder.is_reader {
-            // MySQL assigns from left to right.
+            // MySQL assigns from left to right, so `written` has to come first in order to see the old `token`.
             "written = COALESCE(written, token, 0), token = CASE WHEN token > $2 THEN token ELSE $2 END"
         } else if self.row.has_written {
             "token = $2, written = $2"
@@ -244,10 +253,10 @@ impl<DB: SqlDatabase> SqlFence<DB> {
             "token = $2"
         };
         // Only a later writer makes a reader stale.
-        let limit = if self.holder.is_reader { "written, token" } else { "token" };
+        let compared_columns = if self.holder.is_reader { "written, token" } else { "token" };
         let table = self.row.table;
         let condition = self.row.condition();
-        let text = format!("UPDATE {table} SET {changes} WHERE {condition} AND COALESCE({limit}, 0) <= $2");
+        let text = format!("UPDATE {table} SET {changes} WHERE {condition} AND COALESCE({compared_columns}, 0) <= $2");
         self.row.bind(text, Some(self.holder.token.as_i64()))
     }
 
@@ -319,7 +328,7 @@ impl<DB: SqlDatabase> Clone for SqlFence<DB> {
 }
 
 fn is_serialization_failure(error: &Error) -> bool {
-    let Error::Store(error) = error else { return false };
-    let Some(sqlx::Error::Database(error)) = error.downcast_ref() else { return false };
-    error.code().is_some_and(|code| code == SERIALIZATION_FAILURE)
+    let Error::Store(source) = error else { return false };
+    let Some(sqlx::Error::Database(database_error)) = source.downcast_ref() else { return false };
+    database_error.code().is_some_and(|code| code == SERIALIZATION_FAILURE)
 }

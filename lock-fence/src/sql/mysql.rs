@@ -10,11 +10,12 @@ use crate::error::{Error, Result};
 const IS_READ_ONLY: &str = "(CAST(@@global.read_only AS BINARY) NOT IN ('0', 'OFF') OR @@innodb_read_only)";
 
 pub(super) const DIALECT: Dialect = Dialect {
-    // Without autocommit, a transaction can be open. `START` would commit it too, but `SET` fails in one.
+    // If autocommit is off, a transaction may already be open. `START TRANSACTION` would commit it implicitly, but the
+    // `SET` before it fails inside a transaction. So the first statement is an explicit `COMMIT`.
     begin_snapshot: "COMMIT AND NO CHAIN NO RELEASE; SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; \
                      START TRANSACTION READ ONLY",
     integer: "SIGNED",
-    // Most collations would give different locks the same row.
+    // Compare the bytes too: most collations treat some different names as equal, so two locks would share a row.
     has_name: "name = $1 AND CAST(name AS BINARY) = CAST($1 AS BINARY)",
     on_conflict: "ON DUPLICATE KEY UPDATE name = name",
     after_update: " FOR UPDATE",
@@ -37,7 +38,8 @@ pub(super) async fn prepare(connection: &mut PoolConnection<MySql>, table: &str)
         return Err(Error::Unsupported(format!("the table {table} has no transactions; use ENGINE=InnoDB")));
     }
     if !has_autocommit {
-        // The application must not get the connection back with another setting.
+        // Close the connection afterwards, so that it does not return to the application's pool with autocommit
+        // changed.
         connection.close_on_drop();
         connection.execute("SET autocommit = 1").await.map_err(Error::store)?;
     }
@@ -63,7 +65,8 @@ async fn describe(connection: &mut MySqlConnection, table: &str) -> sqlx::Result
     Ok(Description { has_autocommit, is_read_only, definition })
 }
 
-/// A session cannot change the durability of its commits. sqlx counts the matched rows, even if they are unchanged.
+/// Runs a plain `UPDATE`, because a MySQL session cannot change the durability of its commits. The result is the number
+/// of matched rows: sqlx counts a row even if it is unchanged.
 pub(super) async fn update_durably(
     connection: &mut MySqlConnection,
     text: String,

@@ -4,17 +4,19 @@ use sqlx::{AssertSqlSafe, PgConnection, Result, query_with};
 
 use super::dialect::{COMMON, Dialect};
 
-/// A pooler may send a transaction that begins as read-only to a standby.
+/// The snapshot transaction begins as `READ WRITE` and only then becomes read-only, because a pooler may send a
+/// transaction that begins as read-only to a standby.
 pub(super) const DIALECT: Dialect =
     Dialect { begin_snapshot: "BEGIN ISOLATION LEVEL REPEATABLE READ READ WRITE; SET TRANSACTION READ ONLY", ..COMMON };
 
-/// Poolers send a query with a locking clause to the primary. The clause does not apply to a `WITH` query, so it locks
-/// nothing.
+/// Adds `FOR SHARE`, because poolers send a query with a locking clause to the primary. The clause locks nothing, since
+/// it does not apply to the rows of a `WITH` query.
 pub(super) fn on_primary(query: String) -> String {
     format!("WITH found AS ({query}) SELECT *, pg_is_in_recovery()::int AS is_standby FROM found FOR SHARE")
 }
 
-/// Turns `synchronous_commit` on until the statement has committed, unless it has the stronger value `remote_apply`.
+/// Runs the statement with `synchronous_commit` turned on until its commit. If the setting is `remote_apply`, which is
+/// stronger, it is left unchanged.
 pub(super) async fn update_durably(connection: &mut PgConnection, text: String, arguments: PgArguments) -> Result<u64> {
     let text = format!(
         "{text} RETURNING CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' \

@@ -9,8 +9,8 @@ pub(super) fn on_primary(query: String) -> String {
     query
 }
 
-/// With a rollback journal, only `EXTRA` makes a commit survive a power failure. If the future is dropped, the
-/// connection may keep that level.
+/// Runs the statement with `synchronous = EXTRA`, and then restores the previous level. With a rollback journal, only
+/// `EXTRA` makes a commit survive a power failure. If the future is dropped, the connection may stay at `EXTRA`.
 pub(super) async fn update_durably(
     connection: &mut SqliteConnection,
     text: String,

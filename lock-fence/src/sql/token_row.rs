@@ -57,8 +57,8 @@ impl<DB: SqlDatabase> TokenRow<DB> {
 
     /// Declares that the data table also has the column `written BIGINT`, which shared locks need.
     ///
-    /// **Writers have to declare it too**, or stale readers are not rejected. It is not detected, because an
-    /// application's column of that name may contain other data.
+    /// **Writers have to declare the column too**, or stale readers are not rejected. The fence does not detect the
+    /// column by itself, because an application's column of that name may contain other data.
     #[must_use]
     pub fn with_written(mut self) -> Self {
         self.has_written = true;
@@ -72,8 +72,11 @@ impl<DB: SqlDatabase> TokenRow<DB> {
         }
     }
 
-    /// Returns the condition that selects the row. It names the key's type, because sqlx caches a prepared statement,
-    /// with the types of its parameters, by its text.
+    /// Returns the condition that selects the row.
+    ///
+    /// For a data table, the condition includes the key's Rust type in an SQL comment. sqlx caches prepared statements
+    /// by their text, and a cached statement has fixed parameter types. So keys of different types need different
+    /// texts.
     pub(super) fn condition(&self) -> String {
         match self.key {
             Key::Name(_) => DB::DIALECT.has_name.into(),
