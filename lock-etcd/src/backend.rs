@@ -28,8 +28,9 @@ pub struct EtcdBackend {
     last_watermarks: LastValues,
 }
 
-// tokio's locks and channels hide this auto trait. Calls can be dropped at any await point, so a panic in a
-// caller cannot leave the backend in an inconsistent state.
+// The compiler does not implement this auto trait, because the backend contains tokio's locks and channels. The
+// implementation is correct nevertheless: calls can be dropped at any await point, so a panic in a caller cannot leave
+// the backend in an inconsistent state.
 impl std::panic::UnwindSafe for EtcdBackend {}
 
 impl EtcdBackend {

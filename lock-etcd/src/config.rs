@@ -6,7 +6,7 @@ use lock_net::tls_settings;
 
 /// Configuration for an [`EtcdBackend`](crate::EtcdBackend): cluster members, TLS, authentication and key prefix.
 ///
-/// Each method names the corresponding part of the URL. See `docs/etcd.md` for all URL options.
+/// The documentation of each method names the corresponding part of the URL. See `docs/etcd.md` for all URL options.
 #[derive(Clone, Debug)]
 pub struct EtcdConfig {
     pub(crate) servers: Vec<Address>,

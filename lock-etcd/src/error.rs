@@ -12,8 +12,9 @@ const OLD_TOKEN: &str = "auth store is old";
 const LEARNER: &str = "not supported for learner";
 const NO_USER: &str = "user name is empty";
 
-/// The codes by which etcd's messages are classified. The messages are stable, but the server's own codes differ
-/// between versions, and grpc-proxy replaces most of them with `Unknown`.
+/// Maps parts of etcd's error messages to the code that this module uses in place of the reported one. The messages are
+/// stable, whereas the reported codes differ between server versions, and grpc-proxy replaces most of them with
+/// `Unknown`.
 const CODES: &[(&str, Code)] = &[
     (AUTH_DISABLED, Code::Unauthenticated),
     ("etcdserver: authentication failed", Code::Unauthenticated),
@@ -27,7 +28,7 @@ const CODES: &[(&str, Code)] = &[
     ("request is too large", Code::InvalidArgument),
     // Users or permissions have changed since the auth token was issued.
     (OLD_TOKEN, Code::Unavailable),
-    // Another member can serve the request.
+    // After any of the next three errors, another member can serve the request.
     (LEARNER, Code::Unavailable),
     ("etcdserver: not capable", Code::Unavailable),
     ("etcdserver: not leader", Code::Unavailable),
@@ -66,14 +67,16 @@ pub(crate) fn classify(error: ClientError) -> Error {
     if had_no_effect { error.without_effect() } else { error }
 }
 
-/// Converts the error of a request that carried `password`, which a proxy may have echoed.
+/// Converts the error of a request that carried `password`. Masks the password in the message, since a proxy may have
+/// echoed it.
 pub(crate) fn classify_authentication(error: ClientError, password: &Secret) -> Error {
-    // This well-known message is not scrubbed: masking one of its words would reveal that the word is the password.
+    // etcd's standard message is not scrubbed. If the password were one of its words, anyone who knows the message
+    // could tell the password from the masked word.
     let is_standard = message(&error) == "etcdserver: authentication failed, invalid user ID or password";
     if is_standard { classify(error) } else { scrub(classify(error), password.expose()) }
 }
 
-/// Returns the server's message, without advice.
+/// Returns the server's message, without the remedy that `classify` adds.
 pub(crate) fn message(error: &ClientError) -> String {
     match status(error) {
         Some(status) => status.message().to_owned(),
@@ -113,8 +116,8 @@ pub(crate) fn is_auth_disabled(error: &ClientError) -> bool {
     status(error).is_some_and(|status| status.message().contains(AUTH_DISABLED))
 }
 
-/// Whether a retry on this member cannot help, although another member may work: its certificate is rejected, or it
-/// does not serve the API.
+/// Whether the error shows that a retry on the same member cannot help, although another member may work. That is the
+/// case if the member's certificate is rejected, or if the member does not serve the API.
 pub(crate) fn is_unusable_member(error: &Error) -> bool {
     error.kind() == ErrorKind::Unsupported || is_tls_failure(error)
 }

@@ -15,7 +15,8 @@ use crate::store::Store;
 /// How many leases are read concurrently.
 pub(crate) const CONCURRENT_READS: usize = 32;
 
-/// How many keys are deleted concurrently. Each has its own transaction, since each has its own condition.
+/// How many keys are deleted concurrently. Each key needs a separate transaction, since each deletion has its own
+/// condition.
 const CONCURRENT_DELETES: usize = 32;
 
 pub(crate) async fn inspect(store: &Store, name: &LockName) -> Result<Option<Holder>> {
@@ -49,7 +50,8 @@ fn describe(name: LockName, entry: &Entry) -> Holder {
     }
 }
 
-/// Deletes all grants, or only the one with this token. Their leases stay, since an owner may use them for other keys.
+/// Deletes the keys of all holders, or `only` the key of the holder with that token. The leases are not revoked, since
+/// their owners may use them for other keys.
 pub(crate) async fn force_release(store: &Store, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
     let mut holders = queue::holders(store, name).await?;
     if let Some(token) = only {
@@ -73,6 +75,7 @@ async fn delete(store: &Store, name: &LockName, entry: &Entry) -> Result<bool> {
         .when([Compare::create_revision(key.as_str(), CompareOp::Equal, entry.revision)])
         .and_then([TxnOp::delete(key, None)]);
     let response = store.transact(delete, HEDGE_DELAY).await?;
-    // The key existed just before. If the request was resent, its first copy has deleted it.
+    // A resent request counts as a success even if it did not find the key. The key existed just before this call, so
+    // the first copy of the request has deleted it.
     Ok(response.is_some_and(|response| response.value.succeeded() || response.was_resent))
 }

@@ -2,7 +2,8 @@
 use etcd_client::KeyValue;
 use lock_core::{Claim, FencingToken, LockName, Mode, OwnerId, Result};
 
-/// The start of a reader's value. The mode must not be in the key, since other clients would ignore such keys.
+/// The start of a reader's value. The mode is stored in the value, since other clients would ignore a key whose name
+/// contained it.
 const SHARED: &str = "shared ";
 
 /// The lease ID of a key that has no lease.
@@ -13,8 +14,9 @@ const OWNER_ID_DIGITS: usize = 32;
 
 /// Builds and parses the keys under the configured prefix.
 ///
-/// The queue of a lock consists of all keys that begin with `<prefix><name>/`, as with other clients. A slash in a name
-/// would put its keys into the queue of another lock, so it is stored as a tab, which no name contains.
+/// The queue of a lock consists of all keys that begin with `<prefix><name>/`, as with other clients. A slash in a
+/// lock's name would put that lock's keys into the queue of another lock. So each slash is stored as a tab, which no
+/// name contains.
 pub(crate) struct Keys {
     pub(crate) prefix: String,
 }
@@ -66,7 +68,8 @@ impl Keys {
         format!("{}{}", self.queue(&claim.name), claim.owner)
     }
 
-    /// The key of a released claim's tombstone. No lock's key contains a line feed.
+    /// The key of a released claim's tombstone. Its line feed distinguishes it from the keys of locks, which contain
+    /// none.
     pub(crate) fn tombstone(&self, owner: OwnerId) -> String {
         format!("{}\nreleased/{owner}", self.prefix)
     }
@@ -81,7 +84,8 @@ impl Keys {
         format!("{}\nwatermark/", self.prefix)
     }
 
-    /// A key that diagnostics can read with the permissions of the prefix. The prefix itself may be empty.
+    /// A key for diagnostics to read, which the user's permissions on the prefix cover. The prefix itself cannot serve
+    /// as that key, since it may be empty.
     pub(crate) fn probe(&self) -> String {
         format!("{}\nprobe", self.prefix)
     }
@@ -90,7 +94,8 @@ impl Keys {
     pub(crate) fn entry(&self, kv: &KeyValue) -> Option<(LockName, Entry)> {
         let (name, owner) = self.parse(kv.key_str().ok()?, kv.lease())?;
         let value = String::from_utf8_lossy(kv.value());
-        // Only our own keys can be readers: the candidate of another client's election can have any value.
+        // Only a key that this crate has written can be a reader. Another client's key, such as a candidate in an
+        // election, can have any value, including one that starts with `SHARED`.
         let (mode, about) = match value.strip_prefix(SHARED) {
             Some(about) if is_owner_id(owner) => (Mode::Shared, about.to_owned()),
             _ => (Mode::Exclusive, value.into_owned()),
@@ -101,11 +106,12 @@ impl Keys {
     /// Returns the lock and the owner of a key that is attached to `lease`.
     pub(crate) fn parse<'a>(&self, key: &'a str, lease: i64) -> Option<(LockName, &'a str)> {
         let (stored_name, owner) = key.strip_prefix(&self.prefix)?.rsplit_once('/')?;
-        // A key without a lease is data, since it would never expire.
+        // A key without a lease would never expire, so it is unrelated data rather than a claim.
         if lease == NO_LEASE {
             return None;
         }
-        // Other clients name a key after its lease.
+        // The last segment of a claim's key is an owner ID if this crate wrote it, and the lease ID if another client
+        // did.
         let is_claim = is_owner_id(owner) || owner == format!("{lease:x}");
         if !is_claim || stored_name.contains('/') {
             return None;

@@ -1,12 +1,13 @@
 //! Lists locks in pages, in the order of their names.
 //!
 //! Names and keys sort differently, because a key has a tab for each slash in the name, and a slash after the name.
-//! After a common stem, the next character sorts like this:
+//! Consider names that share their first characters, the stem. The table shows how these names, and how their keys, are
+//! ordered by what follows the stem in the name:
 //!
 //! | | first | second | third | last |
 //! | --- | --- | --- | --- | --- |
-//! | names | the end | space to `.` | a slash | `0` and above |
-//! | keys | a slash | space to `.` | the end | `0` and above |
+//! | order of names | the end of the name | space to `.` | a slash | `0` and above |
+//! | order of keys | a slash | space to `.` | the end of the name | `0` and above |
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -24,7 +25,8 @@ use crate::store::Store;
 /// The maximum number of locks in a page.
 const PAGE_NAMES: usize = 1000;
 
-/// How long a page reads leases before it ends early, to stay within the caller's timeout on a slow network.
+/// How long the leases of a page's locks are read. After that the page ends early, to stay within the caller's timeout
+/// on a slow network.
 const PAGE_TIME: Duration = Duration::from_secs(1);
 
 type KeyRange = Range<Vec<u8>>;
@@ -61,11 +63,12 @@ async fn first_locks(store: &Store, mut unread: Vec<KeyRange>) -> Result<BTreeMa
             found.append(&mut chunk.locks);
             unread.extend(chunk.unread);
         }
+        // Once the page is full, only names up to its last one still matter.
         if let Some(last) = found.keys().nth(PAGE_NAMES - 1).cloned() {
             found.retain(|name, _| *name <= last);
             unread = split(&store.keys, unread, &last).up_to;
         }
-        // With a growing limit, even long queues and unrelated data take few round trips.
+        // Double the limit, so that even long queues and unrelated data need only a few round trips.
         limit *= 2;
     }
     Ok(found)
@@ -93,8 +96,8 @@ async fn read(store: &Store, range: KeyRange, limit: i64) -> Result<Chunk> {
         Some(last) if response.more() => last.key().to_vec(),
         _ => return Ok(Chunk { locks, unread: None }),
     };
-    // If the read ended within a queue, the next one starts that queue again. Parts of a queue that were read at
-    // different revisions could show a waiter as the holder.
+    // If the read ended within a queue, the next read starts at the beginning of that queue. Combining parts of a queue
+    // that were read at different revisions could show a waiter as the holder.
     let partial = locks.keys().find(|name| next_key.starts_with(store.keys.queue(name).as_bytes())).cloned();
     if let Some(partial) = partial {
         locks.remove(&partial);
@@ -106,7 +109,8 @@ async fn read(store: &Store, range: KeyRange, limit: i64) -> Result<Chunk> {
 /// Returns the range of the keys of all locks whose names begin with `prefix`.
 fn with_prefix(keys: &Keys, prefix: &str) -> KeyRange {
     let stem = keys.name_prefix(prefix);
-    // etcd rejects an empty key, and UTF-8 has no byte 0xff.
+    // The start has a zero byte appended, because the stem may be empty and etcd rejects an empty key. The end is above
+    // every key with this stem, because UTF-8 has no byte 0xff.
     append(&stem, 0)..append(&stem, 0xff)
 }
 
@@ -142,11 +146,13 @@ fn split(keys: &Keys, ranges: Vec<KeyRange>, name: &LockName) -> Sides {
     sides
 }
 
-/// Returns, in order, the keys at which a scan passes from names up to `name` to names after it, or back.
+/// Returns the sorted keys at which the side changes. A scan in key order starts among the names up to `name`, reaches
+/// names after `name` at the first boundary, returns to names up to `name` at the second, and so on.
 fn boundaries(keys: &Keys, name: &str) -> Vec<Vec<u8>> {
-    // The keys of the names that continue a stem with a slash, by the byte that follows the stem.
+    // Each constant is a range of the byte that follows a stem in a key. This range selects the keys of the names that
+    // continue the stem with a slash, which is stored as a tab.
     const SLASH: Range<u8> = b'\t'..b'\n';
-    // Likewise, the keys of the lock whose name is the stem itself.
+    // This range selects the keys of the lock whose name is the stem itself.
     const OWN_QUEUE: Range<u8> = b'/'..b'0';
 
     let mut boundaries = Vec::new();
@@ -157,10 +163,12 @@ fn boundaries(keys: &Keys, name: &str) -> Vec<Vec<u8>> {
     for (index, next) in name.char_indices() {
         let stem = &name[..index];
         if next == '/' {
-            // The characters below the slash, and the stem's own queue, have earlier names but later keys.
+            // Two groups sort before `name` by name, but after it by key: the names that continue the stem with a
+            // character below the slash, and the stem itself.
             add(stem, &[SLASH.end, OWN_QUEUE.end]);
         } else if next < '/' {
-            // A slash has later names but earlier keys. The stem's own queue has an earlier name but later keys.
+            // The names that continue the stem with a slash sort after `name` by name, but before it by key. The stem
+            // itself sorts before `name` by name, but after it by key.
             add(stem, &[SLASH.start, SLASH.end, OWN_QUEUE.start, OWN_QUEUE.end]);
         }
     }
@@ -174,7 +182,8 @@ fn boundaries(keys: &Keys, name: &str) -> Vec<Vec<u8>> {
 mod tests {
     use super::*;
 
-    /// Returns the valid names of up to three characters from around the slash.
+    /// Returns all valid names of up to three characters, built from the slash and from characters that sort on either
+    /// side of it.
     fn short_names() -> Vec<LockName> {
         let parts = ["", " ", ".", "/", "0", "é"];
         let mut names = Vec::new();

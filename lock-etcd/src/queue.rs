@@ -24,14 +24,17 @@ impl Predecessor {
 pub(crate) enum Ahead {
     NoConflict,
     Conflict(Predecessor),
-    /// The last key is unrelated data with the same prefix, so only the whole queue shows the predecessor.
+    /// The last key is unrelated data with the same prefix. The caller has to read the whole queue to find the
+    /// predecessor.
     OtherData,
 }
 
 impl Ahead {
-    /// Returns the options for reading the last key of a queue, or for a reader all of them.
+    /// Returns the options for reading a queue from its end. A writer needs only the last key, whereas a reader needs
+    /// all keys.
     ///
-    /// The server scans all keys that the queue has had since the last compaction, so a request does this only once.
+    /// For such a read, the server scans all keys that the queue has had since the last compaction. So each request
+    /// contains only one such read.
     pub(crate) fn options(claim: &Claim) -> GetOptions {
         let options = sorted(SortOrder::Descend);
         if claim.mode == Mode::Shared { options } else { options.with_limit(1) }

@@ -11,7 +11,7 @@ use crate::connection::Connection;
 use crate::error::{ClientResult, none_if_lease_not_found};
 use crate::keys::Keys;
 
-/// `None` if the transaction's lease has expired.
+/// The response to a transaction, or `None` if the transaction's lease has expired.
 pub(crate) type TxnOutcome = Option<Response<TxnResponse>>;
 
 pub(crate) struct Store {
@@ -47,7 +47,8 @@ pub(crate) async fn send_txn(connection: Arc<Connection>, txn: Txn) -> ClientRes
     none_if_lease_not_found(connection.kv().txn(txn).await)
 }
 
-/// Returns the operation that reads one key. Claims are never read with `keys_only`, since etcd 3.7 omits the lease.
+/// Returns the operation that reads one key. It does not use `keys_only`, since etcd 3.7 omits the key's lease from the
+/// response to such a read.
 pub(crate) fn read_key(key: &str) -> TxnOp {
     TxnOp::get(key, None)
 }

@@ -1,6 +1,7 @@
 //! Notifies waiters, holders and observers of a change in a lock's queue.
 //!
-//! Each held lock has a watch. So whatever a holder does not need while it waits is boxed, to keep its future small.
+//! Each held lock has a watch, so the future of a holder's watch should be small. Every step other than the wait itself
+//! is therefore boxed.
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,22 +49,25 @@ pub(crate) async fn watch_holder(store: &Store, name: &LockName, seen: Option<&H
     .await;
 }
 
-/// Returns when the event has occurred, or the connection broke. Retries for as long as no watch can be created.
+/// Runs `watch` until its event has occurred or its connection has broken. Retries for as long as no watch can be
+/// created, and reads `key` before each retry.
 async fn retry<F: Future<Output = Result<()>>>(store: &Store, key: &str, watch: impl Fn(Arc<Connection>) -> F) {
     let mut backoff = Backoff::after_immediate_retry(MIN_BACKOFF, MAX_BACKOFF);
     loop {
         if let Ok(connection) = Box::pin(store.cluster.connection()).await {
-            let watched = watch(Arc::clone(&connection)).await;
-            if watched.is_ok() || connection.watches.has_ended() {
+            let result = watch(Arc::clone(&connection)).await;
+            if result.is_ok() || connection.watches.has_ended() {
                 return;
             }
         }
         sleep(backoff.advance()).await;
-        // A read refreshes the auth token, and moves on to a member that works.
+        // The read is sent only for its side effects: it refreshes the auth token, and fails over to a member that
+        // works.
         let _ = Box::pin(store.get_one(key)).await;
     }
 }
 
+/// Waits until the holder's key may have been deleted.
 async fn watch_grant(store: &Store, connection: &Connection, claim: &Claim) -> Result<()> {
     let key = store.keys.claim(claim);
     let permit = connection.watches.setups.acquire().await;
@@ -80,8 +84,8 @@ async fn watch_grant(store: &Store, connection: &Connection, claim: &Claim) -> R
 /// Watches the claim's own key and its predecessor. A watch on the whole queue would wake every waiter whenever one
 /// leaves.
 ///
-/// This also returns if the predecessor leaves the queue without having held the lock. Only a read can show whether the
-/// claim is then first, and the claim's next request includes that read.
+/// This function also returns if the predecessor leaves the queue without having held the lock. The claim may or may
+/// not be first after that. Only a read can show which, and the claim's next request includes that read.
 async fn watch_turn(store: &Store, connection: &Connection, claim: &Claim) -> Result<()> {
     let Some(place) = &claim.place else { return watch_until_free(store, connection, claim).await };
     let Some((_, Some(predecessor))) = ClaimState::from_place(place) else { return Ok(()) };
@@ -90,7 +94,7 @@ async fn watch_turn(store: &Store, connection: &Connection, claim: &Claim) -> Re
     let watches = &connection.watches;
     let (mut own, mut ahead) = tokio::try_join!(watches.watch(own_key), watches.watch(predecessor_key))?;
 
-    let was_deleted = async {
+    let already_deleted = async {
         // This read detects any change from before the watches were created.
         match &store.get_each(&keys).await?[..] {
             [Some(_), Some(kv)] if kv.create_revision() == predecessor.revision => pending().await,
@@ -100,20 +104,21 @@ async fn watch_turn(store: &Store, connection: &Connection, claim: &Claim) -> Re
     tokio::select! {
         _ = ahead.has_occurred() => Ok(()),
         _ = own.has_occurred() => Ok(()),
-        result = was_deleted => result,
+        result = already_deleted => result,
     }
 }
 
-/// Waits until the queue has no entry that conflicts with a claim outside of it.
+/// Waits on behalf of a claim that has no place in the queue, until no entry in the queue conflicts with that claim.
 async fn watch_until_free(store: &Store, connection: &Connection, claim: &Claim) -> Result<()> {
     let owner = claim.owner.to_string();
     loop {
         let mut ahead = queue::read(store, &claim.name).await?.entries;
-        // A request whose response was lost may have put the claim's key.
+        // The claim may have a key after all, from a request whose response was lost. In that case only the entries
+        // before that key are ahead of the claim.
         if let Some(own_position) = ahead.iter().position(|entry| entry.owner == owner) {
             ahead.truncate(own_position);
         }
-        let is_only_one = ahead.len() == 1;
+        let has_one_entry_ahead = ahead.len() == 1;
         let Some(last) = Predecessor::among(ahead.into_iter().rev(), claim.mode) else { return Ok(()) };
 
         let key = store.keys.queue(&claim.name) + &last.owner;
@@ -121,7 +126,7 @@ async fn watch_until_free(store: &Store, connection: &Connection, claim: &Claim)
         let still_exists = store.get_one(&key).await?.is_some_and(|kv| kv.create_revision() == last.revision);
         if still_exists {
             let has_occurred = watched.has_occurred().await;
-            if is_only_one || !has_occurred {
+            if has_one_entry_ahead || !has_occurred {
                 return Ok(());
             }
         }

@@ -17,7 +17,8 @@ const PAGE_SIZE: i64 = 1000;
 /// How many values a client remembers.
 const MAX_REMEMBERED: usize = 4096;
 
-/// The values that this client has seen last. If one is still stored, raising it takes one request instead of two.
+/// The last value that this client has seen of each watermark. If a watermark still has that value, raising it takes
+/// one request instead of two.
 #[derive(Default)]
 pub(crate) struct LastValues {
     by_name: Mutex<HashMap<LockName, u64>>,
@@ -72,7 +73,8 @@ async fn read_and_raise(store: &Store, name: &LockName, to: u64) -> Result<u64> 
         if write(store, &key, revision, TxnOp::put(key.as_str(), to.to_string(), None)).await? {
             return Ok(to);
         }
-        // The conflict may be with an earlier copy of this write.
+        // The write has lost to another one, which may be an earlier copy of the same request. So if this read fails,
+        // the call may still have had an effect.
         stored = store.get_one(&key).await.map_err(Error::with_possible_effect)?;
     }
 }
@@ -89,9 +91,9 @@ pub(crate) async fn clear(store: &Store, name: &LockName) -> Result<()> {
 
 pub(crate) async fn list(store: &Store, after: Option<&LockName>) -> Result<Page<LockName>> {
     let prefix = store.keys.watermarks();
-    // The zero byte gives the lowest key that follows `after`.
+    // Appending a zero byte gives the lowest key that sorts after the key of `after`.
     let start = format!("{prefix}{}\0", after.map_or("", LockName::as_str));
-    // UTF-8 has no byte 0xff.
+    // The end of the range is above every watermark's key, because UTF-8 has no byte 0xff.
     let options = GetOptions::new().with_range([prefix.as_bytes(), &[0xff]].concat());
     let response = store.get(start.as_bytes(), &options.with_keys_only().with_limit(PAGE_SIZE)).await?;
 

@@ -21,13 +21,14 @@ impl RoundBackoff {
     }
 
     /// Counts a failed attempt, and returns the delay before the next one, which is zero within a round.
-    pub(super) fn after(&mut self, error: &Error) -> Duration {
+    pub(super) fn after_failure(&mut self, error: &Error) -> Duration {
         self.attempts += 1;
         if !self.attempts.is_multiple_of(self.member_count) {
             return Duration::ZERO;
         }
         if is_transport_error(error) {
-            // A new connection may work soon, so the delay does not grow: only a copy of the backoff advances.
+            // A new connection may work soon, so the delay must not grow. Advancing a copy returns the current delay,
+            // and leaves `self.backoff` unchanged.
             let mut copy = self.backoff;
             return copy.advance();
         }

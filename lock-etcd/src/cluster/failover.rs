@@ -1,4 +1,5 @@
-//! Decides from the members' errors whether a request fails over or gives up, and merges them into one error.
+//! Collects the errors that the members return for one request. Decides whether the request fails over or gives up, and
+//! merges the errors into one.
 use std::collections::{BTreeMap, BTreeSet};
 
 use lock_core::{Error, ErrorKind, Result};
@@ -12,6 +13,7 @@ pub(super) struct Failures {
     member_count: usize,
     /// The most relevant error that a retry may fix.
     transient: Option<Error>,
+    /// The error of each member on which a retry cannot help, for example because its certificate is rejected.
     unusable: BTreeMap<usize, Error>,
     /// The members that refused the connection or were unusable, since the last failure of another kind.
     refused: BTreeSet<usize>,
@@ -24,7 +26,7 @@ impl Failures {
         Self { member_count, ..Self::default() }
     }
 
-    /// Records a member's error, or returns it if no other member would serve the request either.
+    /// Records a member's error. Fails with that error instead if every other member would reject the request too.
     pub(super) fn record(&mut self, member: usize, is_unusable: bool, error: Error) -> Result<()> {
         if !is_unusable && error.kind() != ErrorKind::Unavailable {
             return Err(if self.in_doubt { error.with_possible_effect() } else { error });
@@ -43,9 +45,10 @@ impl Failures {
         Ok(())
     }
 
-    /// Whether to report `error` instead of the previous transient error. The latest error wins, except that a lasting
-    /// one, such as a refused connection, replaces a [short-lived error](Error::is_short_lived) only once no member is
-    /// left to try.
+    /// Whether to report `error` instead of the previous transient error.
+    ///
+    /// The latest error wins, with one exception. A lasting error, such as a refused connection, replaces a
+    /// [short-lived error](Error::is_short_lived) only once no member is left to try.
     fn replaces_transient(&self, error: &Error) -> bool {
         let previous_is_short_lived = self.transient.as_ref().is_some_and(Error::is_short_lived);
         if previous_is_short_lived && !error.is_short_lived() {
@@ -54,7 +57,8 @@ impl Failures {
         true
     }
 
-    /// Whether to give up: all members are unusable, or all refuse connections and no response can arrive any more.
+    /// Whether to give up. That is the case if all members are unusable, or if all of them refuse connections and no
+    /// earlier attempt is still pending.
     pub(super) fn is_final(&self, has_pending: bool) -> bool {
         self.all_unusable() || (self.all_refused() && !has_pending)
     }
@@ -75,7 +79,7 @@ impl Failures {
     }
 }
 
-/// Returns the error for a cluster whose members have all failed, each with one of `errors`.
+/// Merges `errors`, which has one error for each member, into the error of the whole cluster.
 pub(crate) fn cluster_error(errors: Vec<Error>) -> Error {
     let (mut transient, mut permanent): (Vec<_>, Vec<_>) =
         errors.into_iter().partition(|error| error.kind() == ErrorKind::Unavailable);
@@ -83,8 +87,8 @@ pub(crate) fn cluster_error(errors: Vec<Error>) -> Error {
     if let Some(error) = permanent.iter().find(|error| !is_unusable_member(error)) {
         return error.clone();
     }
-    // Short-lived errors sort last, and so are preferred: a member that refuses connections does not show that the
-    // others will stay unavailable.
+    // Sort the short-lived errors last, so that `pop` prefers them. A lasting error would mislead: one member that
+    // refuses connections does not show that the others will stay unavailable.
     transient.sort_by_key(Error::is_short_lived);
     combine(transient.pop(), permanent.pop())
 }

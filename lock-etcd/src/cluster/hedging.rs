@@ -11,15 +11,18 @@ use tokio::time::{Instant, timeout_at};
 
 use super::member::{SharedConnection, Timed};
 
-/// How long a request waits for a member before it is also sent to the next one, unless it sets another delay.
+/// The default hedge delay: how long a request waits for one member before it is also sent to the next member.
 pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);
 
-/// The delay doubles with each unresponsive member up to this limit, or to a fifth of `op_timeout` if that is longer.
-/// During an election, no member responds for a second or two, and earlier requests are lost. On an overloaded cluster,
-/// more requests would make it worse.
+/// The hedge delay doubles with each unresponsive member. It stops growing at this limit, or at a fifth of `op_timeout`
+/// if that is longer.
+///
+/// The limit is low because an election loses the pending requests, and no member responds for a second or two, so the
+/// request has to be resent soon. The delay still grows because more requests would make an overload worse.
 const MAX_HEDGE_DELAY: Duration = Duration::from_secs(1);
 
-/// Returns the hedge delay for the requests of a claim. The core sends another request after a quarter of the TTL.
+/// Returns the hedge delay for the requests of a claim with this TTL. The delay is at most a fifth of the TTL, so that
+/// it passes before lock-core sends another request, which it does after a quarter of the TTL.
 pub(crate) fn hedge_delay(ttl: Duration) -> Duration {
     HEDGE_DELAY.min(ttl / 5)
 }
@@ -44,7 +47,8 @@ pub(super) struct Hedging<'a, F: Future> {
 
 impl<'a, T, F: Future<Output = Result<Timed<T>>>> Hedging<'a, F> {
     pub(super) fn new(requested: Duration, latency: &'a Latency, timeouts: Timeouts) -> Self {
-        // Resending each request over a new connection before its response can arrive would only add to an overload.
+        // Wait for twice the usual latency, as far as the request timeout allows. Resending each request over a new
+        // connection before its response can arrive would only add to an overload.
         let first = requested.max(latency.get() * 2).min(timeouts.request_timeout() / 2);
         let mut next_delays = Backoff::new(first, MAX_HEDGE_DELAY.max(timeouts.op_timeout / 5));
         let delay = next_delays.advance();
@@ -60,8 +64,10 @@ impl<'a, T, F: Future<Output = Result<Timed<T>>>> Hedging<'a, F> {
         !self.pending.is_empty()
     }
 
-    /// Returns the next result of any attempt. If there is none within `backoff` plus the hedge delay, or by `end`,
-    /// returns an error for the `latest` attempt. That attempt stays pending, since its member may only be slow.
+    /// Waits for the next result of any attempt, for `backoff` plus the hedge delay, but not beyond `end`.
+    ///
+    /// If no result arrives in that time, returns a "no response" error for the `latest` attempt. That attempt stays
+    /// pending, since its member may only be slow.
     pub(super) async fn next(&mut self, latest: Target, backoff: Duration, end: Instant) -> (Target, Result<T>) {
         let hedge_at = end.min(Instant::now() + backoff + self.delay);
         let Ok(next) = timeout_at(hedge_at, self.pending.next()).await else {
@@ -89,8 +95,11 @@ impl<'a, T, F: Future<Output = Result<Timed<T>>>> Hedging<'a, F> {
         None
     }
 
-    /// Notifies the watchers on the unresponsive connections that they get no more events. Call this only at the end of
-    /// the request: if all members are merely slow, the watchers would add even more requests.
+    /// Ends the watches on each unresponsive connection, which notifies their watchers that no more events will arrive.
+    /// The connection that has `responded` after all keeps its watches.
+    ///
+    /// Call this only at the end of the request. If all members are merely slow, the notified watchers would add even
+    /// more requests.
     pub(super) fn end_unresponsive_watches(&self, responded: Option<&SharedConnection>) {
         for connection in &self.unresponsive {
             if responded.is_some_and(|responded| responded.ptr_eq(connection)) {
@@ -103,7 +112,7 @@ impl<'a, T, F: Future<Output = Result<Timed<T>>>> Hedging<'a, F> {
     }
 }
 
-/// A moving average of the response times. A missing response counts with the time that the request waited for it.
+/// A moving average of the response times. If a response is missing, the time spent waiting for it is the sample.
 #[derive(Default)]
 pub(crate) struct Latency {
     micros: AtomicU64,

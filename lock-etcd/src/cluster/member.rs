@@ -14,8 +14,8 @@ use crate::connection::Connection;
 use crate::connection::handshake::Dialer;
 use crate::error::{ClientResult, is_unusable_member, lacks_user};
 
-/// A connection that is open or being opened, or the reason why there is none. A dedicated task opens it, since the
-/// first caller may be cancelled while others wait for it.
+/// The result of opening a connection, which may still be pending. A dedicated task opens the connection, since the
+/// first caller may be cancelled while other callers wait for the result.
 pub(crate) type SharedConnection = Shared<BoxFuture<'static, Result<Arc<Connection>>>>;
 
 /// A response, and how long the member took to send it.
@@ -48,10 +48,12 @@ impl Member {
 
         let dialer = Arc::clone(&self.dialer);
         let host = Arc::clone(&self.host);
-        let stopped = |error: JoinError| Err(Error::new(ErrorKind::Unavailable, error.to_string()).without_effect());
+        let task_failed =
+            |error: JoinError| Err(Error::new(ErrorKind::Unavailable, error.to_string()).without_effect());
         let task = tokio::spawn(async move { dialer.dial(&host).await });
-        let connection = task.map(move |result| result.unwrap_or_else(stopped)).boxed().shared();
-        // `peek` sees the result only once a clone has been awaited, and all callers may be cancelled.
+        let connection = task.map(move |result| result.unwrap_or_else(task_failed)).boxed().shared();
+        // `peek` sees the result only after a clone of the future has been awaited to its end. All callers may be
+        // cancelled before that, so this task awaits a clone.
         tokio::spawn(connection.clone().map(drop));
         current.insert(connection).clone()
     }
@@ -63,7 +65,8 @@ impl Member {
         backoff: Duration,
         send: impl Fn(Arc<Connection>) -> F,
     ) -> Result<Timed<T>> {
-        // The backoff is part of the attempt, so that a slow response to an earlier one can arrive meanwhile.
+        // The attempt itself sleeps, rather than its caller, so that the caller can still receive a slow response to an
+        // earlier attempt during the backoff.
         if !backoff.is_zero() {
             sleep(backoff).await;
         }
@@ -94,7 +97,7 @@ impl Member {
         lock(&self.current).take_if(|current| current.ptr_eq(connection));
     }
 
-    /// Closes the connection once its last request has ended.
+    /// Drops this member's reference to its connection. The connection closes once its last request has ended.
     pub(crate) fn close(&self) {
         lock(&self.current).take();
     }

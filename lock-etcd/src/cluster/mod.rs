@@ -1,9 +1,11 @@
-//! Sends a request to the members of a cluster, each of which can serve it, until one responds.
+//! Sends a request to one member of the cluster after another, until one responds. Any member can serve any request.
 //!
-//! Each attempt goes to the preferred member. The next attempt starts when a pending one fails, or when the hedge delay
-//! passes without a response. In both cases the next member becomes the preferred one, for all requests. Earlier
-//! attempts stay pending, and the first successful response wins. The request fails at its timeout, or earlier if
-//! [`Failures`] finds that no retry can help. An extension then still waits for its pending attempts.
+//! Each attempt goes to the preferred member. The next attempt starts when a pending attempt fails, or when the hedge
+//! delay passes without a response. In both cases the next member becomes the preferred one, for all requests. Earlier
+//! attempts stay pending, and the first successful response wins.
+//!
+//! The request fails at its timeout, or earlier if [`Failures`] finds that no retry can help. The request that extends
+//! a lock is an exception: after its timeout it starts no more attempts, but still waits for the pending ones.
 mod backoff;
 mod failover;
 mod hedging;
@@ -76,8 +78,9 @@ impl Cluster {
         send: impl Fn(Arc<Connection>) -> F,
     ) -> Result<Response<T>> {
         let timeouts = self.dialer.timeouts.get();
-        let deadline = self.prepare(hedge_delay, timeouts.request_timeout()).await?;
-        // No attempt starts after the deadline, but an extension waits this much longer for the pending ones.
+        let deadline = self.connect_if_needed(hedge_delay, timeouts.request_timeout()).await?;
+        // No attempt starts after the deadline. If the request extends a lock, it waits this much longer for the
+        // pending attempts. For any other request, the grace period is zero.
         let grace_period = self.dialer.timeouts.response().saturating_sub(timeouts.request_timeout());
 
         let mut hedging = Hedging::new(hedge_delay, &self.latency, timeouts);
@@ -99,10 +102,11 @@ impl Cluster {
                 Err(error) => member.add_address(error),
             };
 
-            delay = backoff.after(&error);
+            delay = backoff.after_failure(&error);
             failures.record(target.index, member.is_unusable(&error), error)?;
             self.fail_over(&target);
-            // Give up early if the backoff leaves too little time: a timeout during it would hide the member's error.
+            // Give up early if the backoff leaves too little time for another attempt. If the deadline passed during
+            // the backoff, a timeout error would hide the member's error.
             let time_needed = if hedging.has_pending() { Duration::ZERO } else { delay * 2 };
             if Instant::now() + time_needed >= deadline || failures.is_final(hedging.has_pending()) {
                 break;
@@ -119,8 +123,9 @@ impl Cluster {
         Err(failures.into_error())
     }
 
-    /// Connects if no member is connected, and returns the request's deadline. Success restarts the `timeout`.
-    async fn prepare(&self, hedge_delay: Duration, timeout: Duration) -> Result<Instant> {
+    /// Connects if no member is connected, and returns the request's deadline. After a successful connect, the
+    /// `timeout` counts from the end of the connect.
+    async fn connect_if_needed(&self, hedge_delay: Duration, timeout: Duration) -> Result<Instant> {
         let deadline = Instant::now() + timeout;
         if !self.needs_connection() {
             return Ok(deadline);
@@ -131,7 +136,8 @@ impl Cluster {
                 report_progress();
                 Ok(Instant::now() + timeout)
             }
-            // A quick failure may be a restart or an election.
+            // A restart or an election may have caused this quick failure, so let the request retry in the time that
+            // remains.
             Err(error) if error.kind() == ErrorKind::Unavailable && Instant::now() < deadline => Ok(deadline),
             Err(error) => Err(error),
         }
@@ -158,7 +164,8 @@ impl Cluster {
 
     /// Prefers the member after the one that failed, unless another request has already moved on.
     fn fail_over(&self, failed: &Target) {
-        // The member's next request gets a new connection. One that is still being opened has its own retries.
+        // Discard the connection, so that the member's next request opens a new one. A connection that is still being
+        // opened is kept, since the task that opens it retries by itself.
         if failed.connection.peek().is_some() {
             self.members[failed.index].discard(&failed.connection);
         }

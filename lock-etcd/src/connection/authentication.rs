@@ -1,8 +1,10 @@
 //! Obtains the auth token, which all members of a cluster accept.
 //!
-//! An `Authenticate` request costs a member one bcrypt hash, so a client sends only one at a time, and its connections
-//! share the result. etcd-client would authenticate on each connection, and again whenever a request is cancelled, so
-//! the token is attached here.
+//! An `Authenticate` request costs a member one bcrypt hash. So a client sends only one such request at a time, and all
+//! its connections share the resulting token.
+//!
+//! This module also attaches the token to each request. If that were left to etcd-client, it would authenticate on each
+//! connection, and again whenever a request is cancelled.
 use std::sync::{Arc, Mutex, OnceLock};
 
 use etcd_client::{Client, ConnectOptions};
@@ -31,12 +33,12 @@ pub(crate) struct AuthTokens {
     pub(crate) authenticator: Authenticator,
     timeouts: SharedTimeouts,
     /// A key that the user may read.
-    key: String,
+    readable_key: String,
     /// The result of the last successful authentication.
     latest: Mutex<Option<IssuedToken>>,
     single_flight: SingleFlight,
-    /// Counts the connections whose member has a quorum, but has not accepted the latest token. Each of them holds a
-    /// receiver. Nothing is sent on the channel.
+    /// Counts the connections that need a separate token: their member has a quorum, but has not accepted the latest
+    /// token. The channel serves only as a counter. Each such connection holds a receiver, and nothing is ever sent.
     separate_tokens: Sender<()>,
 }
 
@@ -47,17 +49,25 @@ struct IssuedToken {
 }
 
 impl AuthTokens {
-    pub(crate) fn new(access: &Access, timeouts: SharedTimeouts, key: String) -> Self {
+    pub(crate) fn new(access: &Access, timeouts: SharedTimeouts, readable_key: String) -> Self {
         let (user, password) = access.login.clone().unzip();
         let authenticator = Authenticator::new(user.map(Secret::new), password);
         let single_flight = SingleFlight::new(timeouts.clone());
-        Self { authenticator, timeouts, key, latest: Mutex::default(), single_flight, separate_tokens: Sender::new(()) }
+        Self {
+            authenticator,
+            timeouts,
+            readable_key,
+            latest: Mutex::default(),
+            single_flight,
+            separate_tokens: Sender::new(()),
+        }
     }
 
     /// Returns a token that the member at `channel` accepts, or `None` if authentication is disabled.
     pub(crate) async fn token(self: &Arc<Self>, channel: &Channel, login: &Login) -> Result<Option<Token>> {
         let anonymous = client(channel, TokenSlot::default()).await?;
-        // Once set, this counts the connection in `separate_tokens` until the call ends.
+        // Holds this connection's receiver of `separate_tokens`, once it has one. The receiver keeps the connection
+        // counted until this call ends.
         let subscription = OnceLock::new();
         loop {
             let latest = self.latest(login);
@@ -73,8 +83,10 @@ impl AuthTokens {
                 let is_accepted = tokio::select! {
                     biased;
                     is_accepted = self.is_accepted(channel, token) => is_accepted?,
-                    // A member does not respond to a simple token until it has applied the log index in it, which may
-                    // never happen if the token is from another cluster, or from before a restore.
+                    // A token of etcd's `simple` type contains a log index, and a member does not respond until it has
+                    // applied that index. That may never happen if the token is from another cluster, or from before a
+                    // restore. So the token counts as rejected if several probes succeed while `is_accepted` is still
+                    // pending.
                     overtaken = self.single_flight.overtake(&probe) => {
                         overtaken?;
                         false
@@ -85,7 +97,8 @@ impl AuthTokens {
                 }
             }
 
-            // Only a member with a quorum can authenticate a client. An election fails the first probe, so retry once.
+            // Only a member with a quorum can authenticate a client, so probe for the quorum first. An election makes a
+            // pending probe fail, so retry once.
             if probe().await.is_err() {
                 probe().await?;
             }
@@ -93,11 +106,13 @@ impl AuthTokens {
             if self.latest(login) == latest {
                 return self.authenticate_in_task(anonymous, login.clone(), permit).await;
             }
-            // Another connection has obtained a token meanwhile, which this member may accept.
+            // Another connection has obtained a token while this one waited. Start over, since this member may accept
+            // that token.
         }
     }
 
-    /// Authenticates in a dedicated task, since the member computes the hash even if the caller is cancelled.
+    /// Authenticates in a dedicated task, which outlives a cancelled caller. The member computes the hash even if the
+    /// caller is cancelled, so the request has to keep its `permit`.
     async fn authenticate_in_task(
         self: &Arc<Self>,
         anonymous: Client,
@@ -118,8 +133,8 @@ impl AuthTokens {
         self.authenticator.authenticate(&self.timeouts, token).await
     }
 
-    /// Waits for the members that need a separate token, and may therefore belong to another cluster. Returns whether
-    /// there were any.
+    /// Waits until no connection is obtaining a separate token, and returns whether any connection was. A member that
+    /// needs a separate token may belong to another cluster.
     pub(crate) async fn wait_for_separate_tokens(&self) -> bool {
         let has_any = !self.separate_tokens.is_closed();
         self.separate_tokens.closed().await;
@@ -133,20 +148,21 @@ impl AuthTokens {
         }
     }
 
-    /// Sends a read with `token`. The read is linearizable, since grpc-proxy caches other reads.
+    /// Returns whether the member accepts `token`, by sending a read with it. The read is linearizable, since
+    /// grpc-proxy would serve any other read from its cache.
     async fn is_accepted(&self, channel: &Channel, token: &Token) -> Result<bool> {
         let slot = Arc::new(Mutex::new(Some(token.clone())));
         let mut with_token = client(channel, slot).await?;
-        match with_token.get(self.key.as_str(), None).await {
+        match with_token.get(self.readable_key.as_str(), None).await {
             Err(error) if needs_auth_token(&error) => Ok(false),
             read => check_available(read).map(|()| true),
         }
     }
 
-    /// Waits until the member is up to date. This needs no token: a member first catches up with the quorum, and only
-    /// then denies a linearizable read.
+    /// Waits until the member has caught up with the quorum, by sending a linearizable read. The read needs no token,
+    /// because the member catches up first, and denies the read only afterwards.
     async fn check_quorum(&self, anonymous: &Client) -> Result<()> {
-        check_available(anonymous.kv_client().get(self.key.as_str(), None).await)
+        check_available(anonymous.kv_client().get(self.readable_key.as_str(), None).await)
     }
 
     async fn authenticate(&self, anonymous: &Client, login: Login) -> Result<Option<Token>> {
@@ -172,13 +188,14 @@ pub(crate) async fn client(channel: &Channel, slot: TokenSlot) -> Result<Client>
         }
         request
     });
-    // Without a required leader, a partitioned member would keep watches that never report anything.
+    // Make the member fail requests and streams while it has no leader. Otherwise a partitioned member would keep
+    // watches open that never report anything.
     let options = ConnectOptions::new().with_require_leader(true);
     let channel = etcd_client::Channel::Custom(BoxCloneSyncService::new(service));
     Client::from_channel(channel, Some(options)).await.map_err(classify)
 }
 
-/// Fails only if the member was unavailable. A denial is a response too.
+/// Fails only if the member was unavailable. Any other error, such as a denial, shows that the member has responded.
 fn check_available<T>(response: ClientResult<T>) -> Result<()> {
     match response.map_err(classify) {
         Err(error) if error.kind() == ErrorKind::Unavailable => Err(error),

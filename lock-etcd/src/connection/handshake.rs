@@ -32,10 +32,10 @@ pub(crate) struct Dialer {
 }
 
 impl Dialer {
-    /// The user must be allowed to read `key`.
-    pub(crate) fn new(access: Arc<Access>, key: String) -> Self {
+    /// Creates a dialer. The configured user must be allowed to read `readable_key`, which is read to test auth tokens.
+    pub(crate) fn new(access: Arc<Access>, readable_key: String) -> Self {
         let timeouts = SharedTimeouts::default();
-        let tokens = Arc::new(AuthTokens::new(&access, timeouts.clone(), key));
+        let tokens = Arc::new(AuthTokens::new(&access, timeouts.clone(), readable_key));
         Self { access, timeouts, log: ConnectionLog::default(), tokens, certificates: TlsLoader::default() }
     }
 
@@ -48,7 +48,7 @@ impl Dialer {
             Ok(connection) => Ok(Arc::new(connection)),
             Err(error) => {
                 self.log.failed(&error.clone().in_context(format_args!("etcd at {}", host.address())));
-                // No request about a lock was sent.
+                // The failure had no effect on any lock, since no request about a lock was sent.
                 Err(error.without_effect())
             }
         }
@@ -78,20 +78,22 @@ impl Dialer {
         let scheme = if self.tls().is_some() { "https" } else { "http" };
         let origin = Endpoint::from_shared(format!("{scheme}://{address}")).map_err(invalid)?;
         let ping_timeout = MIN_PING_TIMEOUT.max(self.timeouts.get().op_timeout * 3 / 5);
-        // With `https` here, tonic would add a second layer of TLS.
+        // The endpoint uses `http` even with TLS, because the stream is already encrypted. With `https`, tonic would
+        // add a second layer of TLS. Only the origin has the real scheme.
         Ok(Endpoint::from_shared(format!("http://{address}"))
             .map_err(invalid)?
             .origin(origin.uri().clone())
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(ping_timeout)
-            // Servers close idle connections that are pinged at all.
+            // A server closes an idle connection if it is pinged, no matter how rarely.
             .keep_alive_while_idle(false))
     }
 }
 
 /// Starts gRPC on a stream.
 async fn channel(endpoint: &Endpoint, stream: Stream) -> Result<Channel> {
-    // tonic must not reconnect: a new connection needs new addresses, certificates and credentials.
+    // The connector returns the stream once, and fails after that. tonic must not reconnect by itself, because the
+    // addresses, certificates and credentials have to be loaded again for each new connection.
     let mut stream = Some(TokioIo::new(stream));
     let connector = tower::service_fn(move |_| match stream.take() {
         Some(stream) => ready(Ok(stream)),

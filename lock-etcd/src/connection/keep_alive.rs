@@ -36,7 +36,8 @@ pub(super) async fn keep_alive(
     token: Option<Token>,
     mut pending: HashSet<i64>,
 ) -> Result<HashSet<i64>, Status> {
-    // The stream stays open until this returns: grpc-proxy drops the pending responses of a stream that has ended.
+    // Keep the request stream open until this function returns. If that stream ended earlier, grpc-proxy would drop the
+    // pending responses.
     let ended = CancellationToken::new();
     let _end_on_drop = ended.clone().drop_guard();
     let requests = stream::iter(pending.clone()).map(|id| KeepAliveRequest { id }).chain(stream::pending());

@@ -22,11 +22,12 @@ use crate::error::{ClientResult, classify, is_out_of_service, is_permission_deni
 pub(crate) struct Connection {
     pub(crate) client: Client,
     pub(crate) watches: WatchMultiplexer,
-    /// Logs the first response. Preflight checks also open connections that serve no requests.
+    /// Ensures that the connection is logged once, at its first response. It is not logged when it opens, because the
+    /// preflight checks also open connections that never serve a request.
     pub(crate) first_response: Once,
     channel: Channel,
     token: TokenSlot,
-    /// `None` without credentials.
+    /// The source of new auth tokens, or `None` if no credentials are configured.
     tokens: Option<Arc<AuthTokens>>,
     /// The last attempt to replace the token. The mutex is held during an attempt.
     renewal: tokio::sync::Mutex<Option<TokenRenewal>>,
@@ -75,7 +76,8 @@ impl Connection {
         !self.watches.has_ended() && !self.status.is_closed()
     }
 
-    /// Returns a client without a size limit: a read can have any number of keys, and unrelated data of any size.
+    /// Returns a client without a limit on the size of a response. A read can return any number of keys, and those can
+    /// include unrelated data of any size.
     pub(crate) fn kv(&self) -> KvClient {
         self.client.kv_client().max_decoding_message_size(usize::MAX)
     }
@@ -109,14 +111,16 @@ impl Connection {
         }
         match send().await {
             Err(error) if needs_new_token(&error, self.auth()) => {
-                // This rejection is transient: the credentials are valid, or the renewal would have failed.
+                // The member has rejected the new token too. Report that as transient: if the credentials were invalid,
+                // `renew` would have failed.
                 Err(Error::new(ErrorKind::Unavailable, classify(error).to_string()).without_effect())
             }
             response => response.map_err(classify),
         }
     }
 
-    /// Replaces the token of a request from `sent_at`, unless another request has tried that since.
+    /// Replaces the auth token, which was rejected in a request that was sent at `sent_at`. If another request has
+    /// tried to replace the token since then, returns the result of that attempt instead.
     async fn renew(&self, tokens: &Arc<AuthTokens>, sent_at: Instant) -> Result<()> {
         let mut renewal = self.renewal.lock().await;
         if let Some(last) = renewal.as_ref()
@@ -138,6 +142,7 @@ impl Connection {
 
 /// Whether a new auth token may fix the error of a request that was sent with `auth`.
 fn needs_new_token(error: &etcd_client::Error, auth: Auth) -> bool {
-    // Without a token, the server may have checked the permissions of the client certificate's name.
+    // A request without a token can also fail with "permission denied", because the server may have taken the user from
+    // the name in the client certificate.
     needs_auth_token(error) || (auth == Auth::Disabled && is_permission_denied(error))
 }

@@ -1,9 +1,11 @@
-//! Allows one pending `Authenticate` request at a time, without waiting for one that is lost.
+//! Allows one pending `Authenticate` request at a time. If that request is lost, the next one does not wait for it.
 //!
 //! A timeout cannot distinguish a lost request from a slow one, and requests are slowest under overload, when
-//! duplicates hurt most. So each connection sends probes to its member: cheap requests that need the quorum, and that
-//! fail if the leader changes meanwhile. The pending request counts as stuck if its member responds to no probe while
-//! another member responds to several. Those probes are said to overtake the request.
+//! duplicates hurt most. So instead of using a timeout, each connection sends probes to its member. A probe is a cheap
+//! request that needs the quorum, and that fails if the leader changes while it is pending.
+//!
+//! The pending `Authenticate` request counts as stuck if its member responds to no probe while another member responds
+//! to several. Those successful probes are said to overtake the request.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,7 +56,8 @@ impl SingleFlight {
         permit
     }
 
-    /// Runs `request` to its end. Releases the permit early if the request's member is stuck or has lost the leader.
+    /// Runs `request` to its end, and holds the `permit` while it runs. Releases the permit early if the request is
+    /// stuck, or if a probe fails, as it does when the request's member has lost the leader.
     pub(crate) async fn hold<T, F: Future<Output = Result<()>>>(
         &self,
         permit: OwnedMutexGuard<()>,
@@ -88,7 +91,8 @@ impl SingleFlight {
         Ok(())
     }
 
-    /// Overtaking a request may use a third of the connect timeout, which leaves time to authenticate.
+    /// Returns the delay before each probe. The delays needed to overtake a request add up to at most a third of the
+    /// connect timeout, which leaves time to authenticate afterwards.
     fn probe_interval(&self) -> Duration {
         MAX_PROBE_INTERVAL.min(self.timeouts.get().connect_timeout / (OVERTAKING_PROBES * 3))
     }

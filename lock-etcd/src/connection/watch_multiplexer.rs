@@ -1,7 +1,7 @@
-//! Multiplexes the watches of one connection over a gRPC stream, until the server rejects one.
+//! Multiplexes the watches of one connection over a gRPC stream, and replaces the stream if the server rejects a watch.
 //!
-//! The server checks each new watch against the auth token with which its stream was opened. So after a rejection, new
-//! watches get a new stream. The old one keeps delivering events, and closes with its last watch.
+//! The server checks each new watch against the auth token with which the stream was opened. So after a rejection, new
+//! watches need a new stream. The old stream keeps delivering events, and closes when its last watch is dropped.
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -13,14 +13,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::error::message;
 
-/// How many holders set up their watches concurrently. On a busy cluster, extensions would queue behind more of them.
+/// How many holders set up their watches concurrently. With a higher limit, these setups would delay extensions on a
+/// busy cluster.
 const CONCURRENT_SETUPS: usize = 16;
 
 pub(crate) struct WatchMultiplexer {
     client: WatchClient,
     current: Mutex<Option<Stream>>,
     ended: CancellationToken,
-    /// A holder has a permit until its watch is set up.
+    /// Limits the concurrent setups of watches. A lock's holder keeps a permit until its watch is set up.
     pub(crate) setups: Semaphore,
 }
 
@@ -35,8 +36,11 @@ struct Stream {
 #[derive(Default)]
 struct Table {
     by_id: BTreeMap<i64, watch::Sender<State>>,
-    /// grpc-proxy ignores the requested id, and numbers the accepted watches of a stream from 0. Counting in the same
-    /// way gives the same ids up to the first rejection. The order of its confirmations is arbitrary.
+    /// The ID to request for the next watch.
+    ///
+    /// grpc-proxy ignores the requested ID, and numbers the accepted watches of a stream from 0. It also confirms them
+    /// in arbitrary order, so the order does not identify them. This field therefore counts from 0 too, which gives the
+    /// same IDs as the proxy's up to the first rejection.
     next_id: i64,
     /// Why the stream accepts no new watches.
     rejection: Option<String>,
@@ -64,7 +68,7 @@ enum Request {
     Cancel(i64),
 }
 
-/// A key that is watched until this is dropped.
+/// A watch on a key. Dropping this value cancels the watch.
 pub(crate) struct WatchedKey {
     id: i64,
     state: watch::Receiver<State>,
@@ -143,7 +147,7 @@ impl Drop for WatchMultiplexer {
 }
 
 impl Stream {
-    /// Requests a watch, unless the stream has rejected one.
+    /// Requests a watch. Returns `None` if the server has already rejected a watch on this stream.
     fn add(&self, event: &Event) -> Option<WatchedKey> {
         let mut table = lock(&self.table);
         if table.rejection.is_some() {
@@ -153,14 +157,14 @@ impl Stream {
         table.next_id += 1;
         let (sender, state) = watch::channel(State::Requested);
         table.by_id.insert(id, sender);
-        // The lock keeps the requests in the order of their ids.
+        // Send while `table` is still locked, so that the requests are in the order of their IDs.
         let _ = self.requests.send(event.request(id));
         Some(WatchedKey { id, state, stream: self.clone() })
     }
 }
 
 impl WatchedKey {
-    /// Returns `true` when the event has occurred, and `false` if the watch ended before that.
+    /// Waits for the event. Returns `true` once it has occurred, or `false` if the watch ends first.
     pub(crate) async fn has_occurred(&mut self) -> bool {
         self.state.wait_for(|state| *state == State::Occurred).await.is_ok()
     }
@@ -181,10 +185,11 @@ impl Table {
         } else if response.created() {
             self.set_state(id, State::Armed);
         } else if response.canceled() {
-            // The history may have been compacted, for example. The watcher has to read the key again.
+            // The server has cancelled the watch, for example because the history was compacted. Removing the sender
+            // wakes the watcher, which has to read the key again.
             self.by_id.remove(&id);
         } else if !response.events().is_empty() {
-            // The server sends only the type of event that the watch waits for.
+            // Any event is the awaited one, since the watch's filter makes the server omit the other type.
             self.set_state(id, State::Occurred);
         }
     }
@@ -195,7 +200,8 @@ impl Table {
         }
     }
 
-    /// Fails all unconfirmed watches, since a rejection carries no id.
+    /// Marks the stream as accepting no new watches, and fails all unconfirmed ones. The server's rejection carries no
+    /// ID, so it could refer to any of them.
     fn reject(&mut self, reason: &str) {
         self.rejection.get_or_insert_with(|| reason.to_owned());
         self.by_id.retain(|_, watcher| *watcher.borrow() != State::Requested);

@@ -19,11 +19,11 @@ use crate::connection::Connection;
 use crate::error::{ClientResult, none_if_lease_not_found};
 use crate::store::{TxnOutcome, send_txn};
 
-/// How long a tombstone lasts at least. It has to outlast any request in flight. The kernel gives up on a closed socket
-/// after less than two minutes, and this is many times that.
+/// The minimum lifetime of a tombstone, which has to outlast any request in flight. The kernel stops retransmitting the
+/// data of a closed socket after less than two minutes, so this leaves a wide margin.
 const MIN_TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
 
-/// How long `close` waits for the revocation of unused leases. Any others expire.
+/// How long `close` waits for the revocation of unused leases. A lease that is not revoked by then expires later.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) struct Leases {
@@ -62,7 +62,8 @@ impl Leases {
         Ok(lease)
     }
 
-    /// Assigns a lease without keys to the claim.
+    /// Assigns a lease that has no keys to the claim. That is an idle lease from the pool if `may_reuse` is set and the
+    /// pool has a suitable one, and a new lease otherwise.
     pub(crate) async fn assign(&self, claim: &Claim, may_reuse: bool) -> Result<(Lease, Freshness)> {
         let idle = if may_reuse { self.pool.take(claim.ttl) } else { None };
         let (lease, freshness) = match idle {
@@ -73,7 +74,9 @@ impl Leases {
         Ok((lease, freshness))
     }
 
-    /// Keeps a claim's lease for the next claim, or revokes it if a request that is `in_doubt` may still attach a key.
+    /// Takes a lease back from a claim, and keeps it for the next claim. If `in_doubt` is set, a request in flight may
+    /// still attach a key to the lease, so the lease is revoked instead.
+    ///
     /// Does nothing if the claim has already returned the lease, since another claim may have it by now.
     pub(crate) fn recycle(&self, claim: &Claim, lease: Lease, in_doubt: bool) {
         let was_assigned = self.pool.unassign(lease.id, claim.owner);
@@ -87,15 +90,18 @@ impl Leases {
         }
     }
 
-    /// Keeps a lease for the next claim. It must have no keys, and no request in flight may attach one.
+    /// Keeps a lease for the next claim. The lease must have no keys, and there must be no request in flight that could
+    /// attach one.
     pub(crate) fn keep(&self, lease: Lease) {
         if let Some(surplus) = self.pool.put(lease) {
             self.revoke_in_background(surplus.id);
         }
     }
 
-    /// Returns the lease that all tombstones share. On an overloaded cluster, many requests get no response, so there
-    /// are many tombstones, and a lease for each would add to the load.
+    /// Returns the lease that all tombstones share.
+    ///
+    /// On an overloaded cluster, many requests get no response, which leads to many tombstones. Granting a lease for
+    /// each tombstone would add to the load.
     pub(crate) async fn tombstone_lease(&self) -> Result<Lease> {
         let mut current = self.for_tombstones.lock().await;
         if let Some(lease) = *current
@@ -112,10 +118,11 @@ impl Leases {
         self.for_tombstones.lock().await.take();
     }
 
-    /// Renews the leases of claims with this TTL, and executes a transaction concurrently.
+    /// Renews `leases`, and executes a transaction concurrently. `ttl` is the TTL of the claims that own the leases.
     ///
-    /// Both requests go to the same member, so that the transaction confirms the renewal: a member that has not yet
-    /// noticed that it is partitioned still renews leases, but no transaction succeeds there.
+    /// Both requests go to the same member, so that the transaction confirms the renewal. A renewal alone proves
+    /// nothing, because a partitioned member still renews leases until it notices the partition. No transaction
+    /// succeeds on such a member.
     pub(crate) async fn renew_and_transact(&self, ttl: Duration, leases: &[Lease], txn: Txn) -> Result<Renewal> {
         let attempts = AtomicUsize::new(0);
         let request = self.cluster.request(hedge_delay(ttl), async |connection| {
@@ -147,7 +154,8 @@ impl Leases {
         Ok(renewed)
     }
 
-    /// Revokes a lease without keys, which otherwise expires. No caller needs the result.
+    /// Revokes a lease that has no keys. No caller needs the result, since the lease expires anyway if the revocation
+    /// fails.
     pub(crate) fn revoke_in_background(&self, id: i64) {
         let cluster = Arc::clone(&self.cluster);
         self.revocations.spawn(async move { revoke(&cluster, id, HEDGE_DELAY * 4).await });
@@ -163,7 +171,7 @@ impl Leases {
     }
 }
 
-/// Returns a lease and its remaining time, unless it has expired.
+/// Reads a lease and its remaining time. Returns `None` if the lease has expired.
 pub(crate) async fn time_to_live(cluster: &Cluster, id: i64) -> Result<Option<LiveLease>> {
     let read = async |connection: Arc<Connection>| connection.client.lease_client().time_to_live(id, None).await;
     let response = cluster.request(HEDGE_DELAY, read).await?.value;

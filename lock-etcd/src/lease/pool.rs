@@ -1,4 +1,5 @@
-//! Tracks when each lease of a client expires, and keeps unused ones, which saves the next claim two replicated writes.
+//! Tracks when each lease of a client expires, and keeps unused leases for later claims. Reusing a lease saves two
+//! replicated writes: its grant and its revocation.
 use std::collections::{HashMap, VecDeque};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -8,21 +9,22 @@ use lock_core::{BootTime, Clock, OwnerId};
 
 use crate::cluster::hedge_delay;
 
-/// After keep-alives for a lease have had no response for this long, the next response proves nothing. When grpc-proxy
-/// cannot renew a lease for 6 s, it responds to all pending keep-alives with the remaining TTL, like a renewal.
+/// If the keep-alives for a lease have had no response for this long, the next response does not prove a renewal. The
+/// reason is grpc-proxy: when it cannot renew a lease for 6 s, it responds to all pending keep-alives with the
+/// remaining TTL, and such a response looks like a renewal.
 const STALE_KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 /// The maximum number of unused leases. etcd revokes only 1,000 expired leases per second, so many more would delay the
 /// expiry of other clients' leases.
 const MAX_IDLE: usize = 1024;
 
-/// The smallest number of records that is worth pruning again.
+/// The lower bound of `Table::prune_at` after a pruning. A smaller table is not worth pruning again.
 const MIN_PRUNE_AT: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lease {
     pub(crate) id: i64,
-    /// How long it lasts after each renewal, in whole seconds.
+    /// How long the lease lasts after each renewal, in whole seconds.
     pub(crate) ttl: Duration,
 }
 
@@ -33,7 +35,8 @@ pub(crate) enum Freshness {
     /// At most a twentieth of the TTL has passed, so a renewal is not worthwhile.
     Recent,
     NeedsRenewal,
-    /// A renewal does not help: the server may confirm it, and still revoke a lease that it has just found expired.
+    /// The lease may have expired. Renewing it does not help, because the server may confirm the renewal and still
+    /// revoke the lease, if it has just found it expired.
     MaybeExpired,
 }
 
@@ -47,7 +50,7 @@ struct Table {
     /// The most recently used lease is last.
     idle: VecDeque<Lease>,
     records: HashMap<i64, Record>,
-    /// The number of records at which the expired ones are removed.
+    /// When `records` reaches this size, the expired records are removed.
     prune_at: usize,
 }
 
@@ -64,7 +67,8 @@ impl LeasePool {
         Self { clock: Clock::system(), table: Mutex::default() }
     }
 
-    /// Removes an idle lease with this TTL that has enough time left to be renewed, and no pending keep-alive.
+    /// Takes an idle lease with this TTL out of the pool. The lease must have enough time left to be renewed, and no
+    /// pending keep-alive.
     pub(super) fn take(&self, ttl: Duration) -> Option<Lease> {
         let mut table = lock(&self.table);
         let now = self.clock.now();
@@ -79,7 +83,8 @@ impl LeasePool {
         table.idle.remove(position)
     }
 
-    /// Adds an idle lease. If the pool is full, this removes the oldest lease, and returns it unless it has expired.
+    /// Adds an idle lease. If the pool is full, removes the oldest lease, and returns it for the caller to revoke. An
+    /// oldest lease that has already expired is not returned.
     pub(super) fn put(&self, lease: Lease) -> Option<Lease> {
         let mut table = lock(&self.table);
         table.idle.push_back(lease);
@@ -92,7 +97,7 @@ impl LeasePool {
     }
 
     pub(crate) fn assign(&self, lease: Lease, owner: OwnerId) {
-        lock(&self.table).record(lease.id).owner = Some(owner);
+        lock(&self.table).record_or_insert(lease.id).owner = Some(owner);
     }
 
     /// Whether the lease belongs to this claim. It no longer does once the claim has been released.
@@ -100,7 +105,8 @@ impl LeasePool {
         lock(&self.table).records.get(&id).is_some_and(|record| record.owner == Some(owner))
     }
 
-    /// Returns `false`, with no effect, if the lease does not belong to this claim.
+    /// Ends the lease's assignment to this claim. Returns `false`, with no effect, if the lease does not belong to the
+    /// claim.
     pub(crate) fn unassign(&self, id: i64, owner: OwnerId) -> bool {
         match lock(&self.table).records.get_mut(&id) {
             Some(record) if record.owner == Some(owner) => {
@@ -133,30 +139,31 @@ impl LeasePool {
         }
     }
 
-    /// Records that a keep-alive is sent, and returns since when one has been pending.
+    /// Records that a keep-alive is being sent. Returns the time at which the lease's oldest pending keep-alive was
+    /// sent.
     pub(super) fn start_keep_alive(&self, lease: Lease) -> BootTime {
-        *lock(&self.table).record(lease.id).pending_since.get_or_insert(self.clock.now())
+        *lock(&self.table).record_or_insert(lease.id).pending_since.get_or_insert(self.clock.now())
     }
 
     /// Records the response to a keep-alive, and returns whether it proves a renewal: see [`STALE_KEEP_ALIVE`].
     pub(super) fn finish_keep_alive(&self, lease: Lease, pending_since: BootTime) -> bool {
-        lock(&self.table).record(lease.id).pending_since.take_if(|since| *since == pending_since);
+        lock(&self.table).record_or_insert(lease.id).pending_since.take_if(|since| *since == pending_since);
         self.clock.now().since(pending_since) < STALE_KEEP_ALIVE
     }
 
-    /// Records that a request from `sent_at` has granted or renewed the lease.
+    /// Records that a request has granted or renewed the lease. `sent_at` is when that request was sent.
     pub(super) fn record_renewal(&self, lease: Lease, sent_at: BootTime) {
         let mut table = lock(&self.table);
         if table.records.len() >= table.prune_at {
             table.prune(self.clock.now());
         }
-        let record = table.record(lease.id);
+        let record = table.record_or_insert(lease.id);
         record.valid_until = record.valid_until.max(sent_at + lease.ttl);
     }
 }
 
 impl Table {
-    fn record(&mut self, id: i64) -> &mut Record {
+    fn record_or_insert(&mut self, id: i64) -> &mut Record {
         let valid_until = BootTime::from_boot(Duration::ZERO);
         self.records.entry(id).or_insert(Record { valid_until, owner: None, pending_since: None })
     }

@@ -16,7 +16,7 @@ use crate::store::Store;
 /// How long the confirmation or the event of a watch may take, beyond the usual response time.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long a history has to be before its compaction is worth a warning.
+/// The number of revisions above which a history that was never compacted is worth a warning.
 const LONG_HISTORY: i64 = 100_000;
 
 const PROXY_REMEDY: &str = "check the cluster's health; if this is a grpc-proxy, which cannot authenticate \
@@ -42,7 +42,8 @@ pub(crate) async fn essential_checks(store: &Store) -> Vec<Finding> {
     findings
 }
 
-/// Reports a cluster of one member. A grpc-proxy also lists only itself.
+/// Reports a cluster that lists only one member. That is only a possible weakness, since a grpc-proxy also lists only
+/// itself.
 async fn single_member(cluster: &Cluster) -> Option<Finding> {
     if cluster.members.len() > 1 {
         return None;
@@ -62,9 +63,9 @@ pub(crate) async fn preflight(backend: &dyn Backend, store: &Store) -> Vec<Findi
     if findings.iter().any(|finding| finding.error.is_some() && finding.check != "alarms") {
         return findings;
     }
-    let history = history(store).await;
-    let can_read = history.error.is_none();
-    findings.push(history);
+    let history_finding = history(store).await;
+    let can_read = history_finding.error.is_none();
+    findings.push(history_finding);
     if can_read {
         findings.extend(trial(backend, store).await);
     }
@@ -81,7 +82,7 @@ async fn trial(backend: &dyn Backend, store: &Store) -> Vec<Finding> {
         Err(error) => return vec![Finding::refused("connection", error, "")],
     };
     let limit = WATCH_TIMEOUT + store.cluster.latency.get();
-    let watched = timeout(limit, create_watch(&connection, &store.keys.claim(&claim))).await;
+    let watch_creation = timeout(limit, create_watch(&connection, &store.keys.claim(&claim))).await;
     report_progress();
     if let Err(error) = claim.try_out(backend).await {
         let may_be_proxy = connection.auth() == Auth::Password && error.kind() == ErrorKind::Unavailable;
@@ -89,12 +90,12 @@ async fn trial(backend: &dyn Backend, store: &Store) -> Vec<Finding> {
     }
     report_progress();
 
-    let watch = match watched {
+    let watch_finding = match watch_creation {
         Ok(Ok(watched)) => check_release_event(watched, limit).await,
         Ok(Err(error)) => watch_warning(&error.to_string()),
         Err(_elapsed) => watch_warning("the server did not confirm a watch"),
     };
-    vec![Finding::good("rights", "a lock was acquired, extended and released"), watch]
+    vec![Finding::good("rights", "a lock was acquired, extended and released"), watch_finding]
 }
 
 async fn check_release_event(mut watched: WatchedKey, limit: Duration) -> Finding {
@@ -113,7 +114,8 @@ fn watch_warning(found: &str) -> Finding {
 
 async fn create_watch(connection: &Connection, key: &str) -> Result<WatchedKey> {
     match connection.watches.watch(key).await {
-        // An existing stream may have an expired auth token. The retry gets a new stream.
+        // The existing stream may have been opened with an auth token that has since expired. The retry gets a new
+        // stream.
         Err(_) => connection.watches.watch(key).await,
         watched => watched,
     }
@@ -144,13 +146,13 @@ async fn alarms(cluster: &Cluster) -> Finding {
 /// Checks that the revision history is compacted.
 async fn history(store: &Store) -> Finding {
     let key = store.keys.probe().into_bytes();
-    let count = GetOptions::new().with_count_only();
-    let revision = match store.get(&key, &count).await {
+    let count_only = GetOptions::new().with_count_only();
+    let revision = match store.get(&key, &count_only).await {
         Ok(response) => response.header().map_or(0, etcd_client::ResponseHeader::revision),
         Err(error) => return Finding::refused("rights", error, ""),
     };
     // A read at the first revision fails once the history has been compacted.
-    if revision <= LONG_HISTORY || store.get(&key, &count.with_revision(1)).await.is_err() {
+    if revision <= LONG_HISTORY || store.get(&key, &count_only.with_revision(1)).await.is_err() {
         return Finding::good("history", "the revision history is short or has been compacted");
     }
     let found = format!("the history has never been compacted ({revision} revisions)");

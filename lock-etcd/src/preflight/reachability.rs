@@ -18,15 +18,15 @@ struct Report {
     status: Status,
 }
 
-/// The result of a status request. Some versions allow this request only to root.
+/// The result of a status request. Some etcd versions allow only the user root to send this request.
 enum Status {
     Known(StatusResponse),
     Unknown { reason: String },
 }
 
-/// Checks all members concurrently, and prefers the leader from then on. The user must be allowed to read `key`.
+/// Checks all members concurrently, and makes the leader the preferred member. The user must be allowed to read `key`.
 pub(crate) async fn check(cluster: &Cluster, key: &str) -> Vec<Finding> {
-    // Has one permit for each member that has responded.
+    // This semaphore is a counter: it gets one permit for each member that has responded.
     let responded = Semaphore::new(0);
     let probes = cluster.members.iter().map(async |member| {
         let report = tokio::select! {
@@ -42,7 +42,7 @@ pub(crate) async fn check(cluster: &Cluster, key: &str) -> Vec<Finding> {
         report
     });
     let reports = join_all(probes).await;
-    // Followers forward requests to the leader.
+    // Prefer the leader, since a follower would only forward requests to it.
     if let Some(leader) = reports.iter().position(|report| report.as_ref().is_ok_and(Report::is_leader)) {
         cluster.prefer(leader);
     }
@@ -54,6 +54,8 @@ async fn shortly_after_majority(cluster: &Cluster, responded: &Semaphore) {
     let majority = cluster.members.len() as u32 / 2 + 1;
     let _ = responded.acquire_many(majority).await;
     sleep(HEDGE_DELAY).await;
+    // A member that needs a separate auth token may belong to another cluster, which this check has to detect. So wait
+    // until it has its token, and then give it time to respond.
     let needed_separate_tokens = cluster.dialer.tokens.wait_for_separate_tokens().await;
     if needed_separate_tokens {
         sleep(HEDGE_DELAY).await;
@@ -61,14 +63,14 @@ async fn shortly_after_majority(cluster: &Cluster, responded: &Semaphore) {
 }
 
 async fn probe(member: &Member, key: &str, request_timeout: Duration) -> Result<Report> {
-    let shared = member.connection();
-    let connection = shared.clone().await?;
+    let shared_connection = member.connection();
+    let connection = shared_connection.clone().await?;
     let report = async {
         if let Ok(report) = Report::read(&connection, key).await {
             return Ok(report);
         }
         // The connection may have broken since its last use.
-        member.discard(&shared);
+        member.discard(&shared_connection);
         Report::read(&*member.connection().await?, key).await
     };
     let unresponsive = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {request_timeout:?}")));
@@ -76,7 +78,8 @@ async fn probe(member: &Member, key: &str, request_timeout: Duration) -> Result<
 }
 
 impl Status {
-    /// Fails only if the request needs a new auth token. Any other error leaves the status unknown.
+    /// Reads the member's status. Fails only if the request needs a new auth token. Any other error leaves the status
+    /// unknown.
     async fn read(connection: &Connection) -> ClientResult<Self> {
         match connection.client.maintenance_client().status().await {
             Ok(status) => Ok(Self::Known(status)),

@@ -19,7 +19,7 @@ struct Acquire<'a> {
     store: &'a Store,
     leases: &'a Leases,
     claim: &'a Claim,
-    /// Whether a request of this claim may still arrive, perhaps with another lease.
+    /// Whether an earlier request of this claim may still reach the cluster. That request may name a different lease.
     in_doubt: bool,
     /// Whether the transaction that creates the claim's key has run.
     may_have_put: bool,
@@ -37,27 +37,31 @@ enum Consistency {
 /// When a claim's key may be put into the queue.
 #[derive(Clone, Copy)]
 enum PutCondition {
-    /// Even if the queue has other claims.
+    /// Put the key even if the queue has other claims.
     Always,
-    /// Only if no key was created after this revision, at which the queue had no claims. It may have had other data.
+    /// Put the key only if no key in the queue was created after this revision. At this revision the queue had no
+    /// claims, although it may have had unrelated data.
     NoKeyAfter(i64),
 }
 
 impl Acquire<'_> {
     async fn run(&mut self) -> Result<Attempt> {
-        let mut known = ClaimState::of(self.claim);
-        let is_waiting = known.is_some() && self.claim.token.is_none() && !self.claim.unsure;
-        for tries in 0..MAX_TRIES {
-            let is_first_try = tries == 0;
+        let mut known_state = ClaimState::of(self.claim);
+        let is_waiting = known_state.is_some() && self.claim.token.is_none() && !self.claim.unsure;
+        for try_index in 0..MAX_TRIES {
+            let is_first_try = try_index == 0;
             let may_have_key = self.claim.unsure || !is_first_try;
-            if known.is_none() && may_have_key {
-                known = ClaimState::recover(self.store, self.leases, self.claim).await?;
+            if known_state.is_none() && may_have_key {
+                known_state = ClaimState::recover(self.store, self.leases, self.claim).await?;
             }
-            self.in_doubt |= known.is_some_and(|state| state.in_doubt);
-            let attempt = match known.take() {
+            self.in_doubt |= known_state.is_some_and(|state| state.in_doubt);
+            let attempt = match known_state.take() {
                 Some(state) if is_waiting && is_first_try => self.recheck(state, Consistency::Serializable).await?,
                 Some(state) => self.recheck(state, Consistency::Linearizable).await?,
-                None => self.enqueue(is_first_try).await?,
+                None => {
+                    let may_reuse_lease = is_first_try;
+                    self.enqueue(may_reuse_lease).await?
+                }
             };
             if let Some(attempt) = attempt {
                 return Ok(attempt);
@@ -66,7 +70,8 @@ impl Acquire<'_> {
         Err(Error::new(ErrorKind::Unavailable, "the lock's keys or lease changed during every attempt to acquire it"))
     }
 
-    /// Checks the position of a claim that already has a key. Returns `None` if the key is missing.
+    /// Checks the position of a claim that already has a key, with a read of `at_least` this consistency. Returns
+    /// `None` if the key is missing.
     async fn recheck(&self, mut state: ClaimState, at_least: Consistency) -> Result<Option<Attempt>> {
         let Self { store, leases, claim, .. } = *self;
         if leases.pool.freshness(state.lease) == Freshness::MaybeExpired {
@@ -75,8 +80,10 @@ impl Acquire<'_> {
         }
 
         let freshness = leases.pool.freshness(state.lease);
-        // A claim that is first stays first, so a member's own state can prove it. A force-release that the member has
-        // not applied yet acts like one just after the grant. Only a renewal needs the confirmation of a quorum.
+        // A claim that is first in the queue stays first, so even a lagging member can prove that position from its own
+        // state. The member may not have applied a force-release yet, but that has the same effect as a force-release
+        // just after the grant. So a serializable read is enough, unless the lease needs a renewal, which a quorum has
+        // to confirm.
         let consistency = if freshness == Freshness::Recent { at_least } else { Consistency::Linearizable };
         let txn = recheck_txn(&store.keys, claim, state.created, consistency);
         let Some(response) = self.transact(state.lease, freshness, txn).await? else { return Ok(None) };
@@ -94,8 +101,9 @@ impl Acquire<'_> {
         Ok(Some(attempt))
     }
 
-    /// Puts the claim's key into the queue. Returns `None` if it is already there, or if its lease has expired. If the
-    /// claim may not queue, the key is put only if no conflicting claim was seen.
+    /// Puts the claim's key into the queue. Returns `None` if the key is already there, or if the lease has expired.
+    ///
+    /// If the claim may not queue, the key is put only if this call has seen no conflicting claim.
     async fn enqueue(&mut self, may_reuse_lease: bool) -> Result<Option<Attempt>> {
         let Self { store, leases, claim, .. } = *self;
         let (lease, mut freshness) = leases.assign(claim, may_reuse_lease).await?;
@@ -112,7 +120,8 @@ impl Acquire<'_> {
                 let created = response.value.header().map_or(0, ResponseHeader::revision);
                 let ahead = match reads.first() {
                     Some(read) => Ahead::parse(&store.keys, claim, read),
-                    // The transaction reads nothing if its condition rules out other claims.
+                    // With `NoKeyAfter`, the transaction does not read the queue, since the condition already rules out
+                    // other claims.
                     None => Ahead::NoConflict,
                 };
                 return self.decide(ahead, ClaimState { lease, created, in_doubt }, freshness).await.map(Some);
@@ -137,7 +146,8 @@ impl Acquire<'_> {
 
             condition = match Ahead::parse(&store.keys, claim, ahead) {
                 Ahead::Conflict(_) => return self.withdraw_without_key(lease).await.map(Some),
-                // A condition on the queue could fail again and again while other readers arrive.
+                // The queue has no writer, so this reader puts its key unconditionally. `NoKeyAfter` could fail again
+                // and again while other readers arrive.
                 Ahead::NoConflict if claim.mode == Mode::Shared => PutCondition::Always,
                 Ahead::NoConflict | Ahead::OtherData => {
                     let snapshot = queue::read(store, &claim.name).await?;
@@ -151,7 +161,8 @@ impl Acquire<'_> {
         }
     }
 
-    /// Executes a transaction, and concurrently renews the lease if necessary. Returns `None` if it may have expired.
+    /// Executes a transaction, and concurrently renews the lease if necessary. Returns `None` if the lease may have
+    /// expired.
     async fn transact(&self, lease: Lease, freshness: Freshness, txn: Txn) -> Result<TxnOutcome> {
         match freshness {
             Freshness::New | Freshness::Recent => self.store.transact(txn, hedge_delay(self.claim.ttl)).await,
@@ -196,7 +207,8 @@ impl Acquire<'_> {
     /// Reports contention to a claim that may not queue, and whose key was not put.
     async fn withdraw_without_key(&self, lease: Lease) -> Result<Attempt> {
         if self.in_doubt {
-            // A request that arrives after the revocation cannot put the key.
+            // An earlier request may still be in flight. Revoke the lease, so that this request can no longer put the
+            // key.
             revoke(&self.store.cluster, lease.id, HEDGE_DELAY).await?;
             self.leases.pool.unassign(lease.id, self.claim.owner);
         }
@@ -205,7 +217,8 @@ impl Acquire<'_> {
     }
 }
 
-/// Reads the claim's key, which was `created` at this revision, and what is [`Ahead`] of it.
+/// Returns a transaction that reads the claim's key, and what is [`Ahead`] of it. `created` is the revision that
+/// created the key.
 fn recheck_txn(keys: &Keys, claim: &Claim, created: i64, consistency: Consistency) -> Txn {
     let read = |key: String, options: GetOptions| match consistency {
         Consistency::Linearizable => TxnOp::get(key, Some(options)),
@@ -227,7 +240,8 @@ fn put_txn(keys: &Keys, claim: &Claim, lease: Lease, condition: PutCondition) ->
         PutCondition::Always => {
             Txn::new().when([is_absent(&key), is_absent(&tombstone)]).and_then([ahead.clone(), put])
         }
-        // It is faster to compare all keys than to read the last one, and that is enough for a free lock.
+        // Comparing the revisions of all keys in the queue is faster than reading the last key, and it is enough to
+        // show that the lock is free.
         PutCondition::NoKeyAfter(empty_at) => {
             let none_newer = Compare::create_revision(keys.queue(&claim.name), CompareOp::Less, empty_at + 1);
             Txn::new().when([is_absent(&tombstone), none_newer.with_prefix()]).and_then([put])

@@ -1,8 +1,9 @@
 //! Limits the number of concurrent acquires of one client.
 //!
-//! The others wait in the client, where they neither load the cluster nor delay extensions. The limit shrinks when the
-//! cluster is slow. Otherwise an overloaded cluster would spend its time on requests that have already timed out,
-//! respond to none in time, and receive all of them again.
+//! Acquires beyond the limit wait in the client, where they neither load the cluster nor delay extensions.
+//!
+//! The limit shrinks when the cluster is slow. With a fixed limit, an overloaded cluster would spend its time on
+//! requests that have already timed out. It would respond to none in time, and so would receive all of them again.
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -19,7 +20,8 @@ const SLOW: Duration = Duration::from_secs(2);
 
 pub(crate) struct ConcurrencyLimit {
     permits: Semaphore,
-    /// Grows to lower the limit. At [`MAX_CONCURRENT`], only one acquire runs at a time.
+    /// How many permits each acquire needs. A higher number lowers the limit: at [`MAX_CONCURRENT`], only one acquire
+    /// runs at a time.
     permits_per_acquire: AtomicU32,
 }
 
@@ -35,7 +37,8 @@ impl ConcurrencyLimit {
         Self { permits: Semaphore::new(MAX_CONCURRENT as usize), permits_per_acquire: AtomicU32::new(1) }
     }
 
-    /// Waits for less than `op_timeout`, so that the caller gets an error that says that nothing was sent.
+    /// Waits for a permit. Gives up before `op_timeout` has passed, so that the caller gets this method's error, which
+    /// says that no request was sent.
     pub(crate) async fn acquire(&self, op_timeout: Duration) -> Result<Permit<'_>> {
         let count = self.permits_per_acquire.load(Ordering::Relaxed);
         let permits = timeout(op_timeout * 4 / 5, self.permits.acquire_many(count)).await.map_err(|_| {

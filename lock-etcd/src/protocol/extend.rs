@@ -12,16 +12,16 @@ pub(crate) async fn extend(
     batches: &ExtensionBatches,
     claim: &Claim,
 ) -> Result<Extension> {
-    // A claim that was never granted the lock has nothing to extend, even if it waits for it.
+    // A claim that was never granted the lock has nothing to extend, even if it is waiting in the queue.
     let Some(token) = claim.token else { return Ok(Extension::Lost) };
-    let mut known = ClaimState::of(claim);
+    let mut known_state = ClaimState::of(claim);
     for _ in 0..MAX_TRIES {
-        if known.is_none() {
-            known = ClaimState::recover(store, leases, claim).await?;
+        if known_state.is_none() {
+            known_state = ClaimState::recover(store, leases, claim).await?;
         }
-        let Some(state) = known.take() else { return Ok(Extension::Lost) };
+        let Some(state) = known_state.take() else { return Ok(Extension::Lost) };
         if state.lease.ttl < claim.ttl || leases.pool.freshness(state.lease) == Freshness::MaybeExpired {
-            known = state.replace_lease(store, leases, claim).await?;
+            known_state = state.replace_lease(store, leases, claim).await?;
             continue;
         }
 

@@ -1,4 +1,5 @@
-//! Sends the extensions that are due at the same time together: one stream of keep-alives, and one read of their keys.
+//! Batches the extensions that are due at the same time. A batch needs one stream of keep-alives, and one read of the
+//! claims' keys.
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,8 +14,9 @@ use tokio::task::yield_now;
 use crate::lease::{Lease, Leases};
 use crate::store::{found_keys, read_keys};
 
-/// The maximum number of extensions in a batch. A follower forwards the keep-alives of a stream to the leader one by
-/// one, and even with a distant leader it must respond before the request is resent.
+/// The maximum number of extensions in a batch. It is small because a follower forwards the keep-alives of a stream to
+/// the leader one by one. Even if the leader is distant, the follower must respond to all of them before the request is
+/// resent.
 const MAX_SIZE: usize = 4;
 
 /// What an extension has found.
@@ -26,7 +28,8 @@ pub(super) enum Renewed {
     Yes(Option<KeyValue>),
 }
 
-/// Sends a batch. The extensions in the batch poll this future, so it is cancelled with the last of them.
+/// The future that sends a batch. Only the extensions in the batch poll it, so it is cancelled when all of them are
+/// cancelled.
 type Request = BoxFuture<'static, Result<Vec<Renewed>>>;
 
 /// One extension: the lease to renew, and the key to read.
@@ -64,13 +67,15 @@ impl ExtensionBatches {
     /// Renews the lease of a claim with this TTL, and reads its key.
     pub(super) async fn renew(&self, ttl: Duration, lease: Lease, key: String) -> Result<Renewed> {
         let (request, index) = self.join(ttl, Item { lease, key: key.clone() });
-        // The first poll sends the batch, so the other tasks that are ready must run before it.
+        // The first poll of `request` sends the batch. Yield before that, so that the other tasks that are ready can
+        // add their items.
         yield_now().await;
         match request.await {
             Ok(mut results) => Ok(results.swap_remove(index)),
             Err(error) if error.kind() == ErrorKind::Unavailable => Err(error),
             Err(_) => {
-                // Retry alone: another item may have caused the error, such as a key that the user may no longer read.
+                // Retry this item alone, since another item may have caused the error. For example, the user may no
+                // longer be allowed to read that item's key.
                 let mut results = Box::pin(send(&self.leases, ttl, vec![Item { lease, key }])).await?;
                 Ok(results.swap_remove(0))
             }
@@ -92,7 +97,8 @@ impl ExtensionBatches {
 
         let items = Arc::new(Mutex::new(Some(vec![item])));
         let request = close_and_send(Arc::clone(&self.leases), ttl, Arc::clone(&items)).boxed().shared();
-        // Forget the finished batches. Until its end, a request holds a second reference to its items.
+        // Forget the finished batches. An unfinished request holds a second reference to its items, so a count of 1
+        // means that the batch has finished.
         latest.retain(|_, batch| Arc::strong_count(&batch.items) > 1);
         if let Some(weak) = request.downgrade() {
             latest.insert(group, Batch { items, request: weak });

@@ -1,4 +1,5 @@
-//! Stores the time of the grant in the key of a former waiter, which until then has the time at which the wait began.
+//! Updates the time in a waiter's key when the waiter is granted the lock. Until then, the key stores when the wait
+//! began. Afterwards, it stores the time of the grant.
 use etcd_client::{Compare, CompareOp, KeyValue, PutOptions, Txn, TxnOp};
 use lock_core::{About, Claim};
 use tokio::time::timeout;
@@ -8,7 +9,8 @@ use crate::store::{Store, send_txn};
 
 /// Rewrites the holder's key, `own`, if its time is outdated.
 ///
-/// The time is only for display, so the holder does not wait for the write. If that fails, its next extension retries.
+/// The time is only for display, so the holder does not wait for the write. If the write fails, the holder's next
+/// extension retries it.
 pub(super) fn update(store: &Store, claim: &Claim, own: &KeyValue) {
     let Some((_, entry)) = store.keys.entry(own) else { return };
     let Ok(stored) = entry.about.parse::<About>() else { return };

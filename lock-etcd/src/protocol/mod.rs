@@ -16,7 +16,7 @@ use crate::lease::{Lease, Leases, LiveLease, time_to_live};
 use crate::queue::Predecessor;
 use crate::store::{Store, read_key, reads};
 
-/// How often a call starts over because of a concurrent change.
+/// The maximum number of tries in one call. A call starts over after a concurrent change.
 const MAX_TRIES: usize = 5;
 
 /// The state of a claim that has a key. The core keeps it between calls, as a [`Place`].
@@ -25,12 +25,14 @@ pub(crate) struct ClaimState {
     lease: Lease,
     /// The revision that created the key.
     created: i64,
-    /// Whether a request of this claim may still arrive at one member, although another one has responded to it.
+    /// Whether a copy of one of this claim's requests may still reach a member, although another member has already
+    /// responded to that request.
     in_doubt: bool,
 }
 
 impl ClaimState {
-    /// A waiter's place also names its predecessor, which saves its watch a read of the queue.
+    /// Encodes the state as a place. A waiter's place also names its predecessor, so that the waiter's watch does not
+    /// have to read the queue.
     fn to_place(self, predecessor: Option<&Predecessor>) -> Place {
         let Self { lease: Lease { id, ttl }, created, in_doubt } = self;
         let predecessor = match predecessor {
@@ -82,7 +84,8 @@ impl ClaimState {
         let was_moved = response.value.succeeded() || found.any(|own| own.lease() == lease.id);
         if was_moved {
             leases.pool.assign(lease, claim.owner);
-            // The old lease is never reused, since a request with it may still be in flight.
+            // Passing `in_doubt` revokes the old lease. It must not be reused, since a request that names it may still
+            // be in flight.
             let in_doubt = true;
             leases.recycle(claim, self.lease, in_doubt);
             return Ok(Some(Self { lease, ..self }));

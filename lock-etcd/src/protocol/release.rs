@@ -16,7 +16,8 @@ pub(crate) async fn release(store: &Store, leases: &Leases, claim: &Claim) -> Re
     let Response { value: mut was_deleted, was_resent } = delete(store, leases, claim, in_doubt).await?;
     if let Some(ClaimState { lease, .. }) = state {
         let may_have_deleted_grant = !was_deleted && was_resent && claim.token.is_some();
-        // After an earlier release, the lease stays alive for the next claim, and proves nothing about this one.
+        // The check below works only while the lease is still assigned to this claim. After an earlier release, the
+        // lease stays alive for the next claim, so its being alive proves nothing about this claim.
         if may_have_deleted_grant && leases.pool.is_assigned(lease.id, claim.owner) {
             // If the key is missing while its lease is alive, the first copy of the request has deleted it.
             was_deleted = time_to_live(&store.cluster, lease.id).await?.is_some();
@@ -27,7 +28,8 @@ pub(crate) async fn release(store: &Store, leases: &Leases, claim: &Claim) -> Re
     Ok(if was_deleted && claim.token.is_some() { Release::Released } else { Release::NotHeld })
 }
 
-/// Deletes the claim's key, and returns whether it existed. A request that is `in_doubt` will find a tombstone.
+/// Deletes the claim's key, and returns whether it existed. If `in_doubt` is set, also writes a tombstone, which keeps
+/// a request that is still in flight from recreating the key.
 pub(super) async fn delete(store: &Store, leases: &Leases, claim: &Claim, in_doubt: bool) -> Result<Response<bool>> {
     let key = &*store.keys.claim(claim);
     if !in_doubt {
@@ -50,7 +52,8 @@ pub(super) async fn delete(store: &Store, leases: &Leases, claim: &Claim, in_dou
     let results = response.value.op_responses();
     let Some(TxnOpResponse::Delete(deleted)) = results.first() else { return Err(unexpected(&results)) };
     for own in deleted.prev_kvs() {
-        // The client may not have known this lease before.
+        // Revoke the lease that the deleted key was attached to. The client may be learning of that lease only from
+        // this response.
         leases.pool.unassign(own.lease(), claim.owner);
         leases.revoke_in_background(own.lease());
     }
