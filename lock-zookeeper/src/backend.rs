@@ -40,9 +40,11 @@ impl Backend for ZooKeeperBackend {
              the client's, and servers behind one address have the same maxSessionTimeout",
         );
         capabilities.expiry_clock = ExpiryClock::ServerMonotonic;
-        // The leader expires sessions once per tick, and learns with the same delay which ones are alive.
+        // A session can outlast its timeout by two ticks. The leader expires sessions only once per tick, and it learns
+        // that a session is alive with a delay of up to one more tick.
         capabilities.expiry_slack = Duration::from_secs(4);
-        // The session timeout is 5/3 of the TTL, and a new leader restarts it: 2 * 5/3 is 234 % more than the TTL.
+        // The session timeout is 5/3 of the TTL, and a new leader restarts that timeout. So a session can last 2 * 5/3
+        // of the TTL, which is 234 % more than the TTL.
         capabilities.expiry_slack_percent = 234;
         capabilities.ttl_per = TtlPer::Session;
         capabilities.ttl_min = Duration::from_secs(2);

@@ -9,7 +9,8 @@ use crate::connection::tls::check_supported;
 
 /// Configuration for a [`ZooKeeperBackend`](crate::ZooKeeperBackend): servers, TLS, authentication, ACL and root znode.
 ///
-/// Each method names the corresponding part of the URL. See `docs/zookeeper.md` for all URL options.
+/// The documentation of each method names the corresponding part of the URL. See `docs/zookeeper.md` for all URL
+/// options.
 #[derive(Clone, Debug)]
 pub struct ZooKeeperConfig {
     pub(crate) servers: Vec<Address>,
@@ -118,8 +119,8 @@ impl ZooKeeperConfig {
         self
     }
 
-    /// Authenticates with ZooKeeper's `digest` scheme, and no longer with SASL if that was selected. By default, the
-    /// client sends no user or password.
+    /// Authenticates with ZooKeeper's `digest` scheme. This replaces an earlier choice of SASL. By default, the client
+    /// sends no user or password.
     ///
     /// URL: `user:password@`, or `user@` with the option `password_file`.
     #[must_use]

@@ -2,8 +2,8 @@
 use lock_core::{Error, ErrorKind};
 use zookeeper_client::Error as Cause;
 
-/// Converts an error of the client crate. `Unavailable` always reports a possible effect: even if the server rejected
-/// this request, an earlier request of the same call may have succeeded.
+/// Converts an error of the client crate. An `Unavailable` error is never marked as having had no effect: even if the
+/// server rejected this request, an earlier request of the same call may have succeeded.
 pub(crate) fn classify(error: Cause) -> Error {
     let (kind, remedy) = match &error {
         Cause::NoAuth => {
@@ -18,7 +18,8 @@ pub(crate) fn classify(error: Cause) -> Error {
         ),
         Cause::Unimplemented => (ErrorKind::Unsupported, "; ZooKeeper 3.5.3 or later is required"),
         Cause::BadArguments(_) => (ErrorKind::InvalidConfig, ""),
-        // After a sequence overflow, a claim's znode from an abandoned session has the name that the new one would get.
+        // This can happen after the sequence numbers have overflowed. The claim's old znode, from an abandoned session,
+        // then has the name that its new znode would get.
         Cause::NodeExists => (ErrorKind::Unavailable, ""),
         Cause::NotReadOnly | Cause::QuotaExceeded | Cause::SessionExpired | Cause::ClientClosed => {
             (ErrorKind::Unavailable, "")

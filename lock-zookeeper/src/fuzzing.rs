@@ -23,7 +23,8 @@ pub fn conflicting(znodes: &[String], mode: Mode) -> impl Iterator<Item = &Strin
     znode_names::conflicting(znodes, mode)
 }
 
-/// Returns the claims that their sequence numbers put in order, and those whose numbers have overflowed.
+/// Returns two lists of claims. The first has the claims with regular sequence numbers, sorted by number. The second
+/// has the claims whose numbers have overflowed.
 pub fn by_sequence(children: Vec<String>) -> (Vec<String>, Vec<String>) {
     let claims = znode_names::by_sequence(children);
     (claims.ordered, claims.overflowed)

@@ -12,10 +12,11 @@ use crate::session::Session;
 /// How many requests are sent together.
 const BATCH_SIZE: usize = 128;
 
-/// How many names a page covers. Since each page lists the root again, a page of a large root covers an eighth of it.
+/// How many names a page covers, unless the root is large. Each page has to list the whole root again, so a page covers
+/// an eighth of the root's children if that is more.
 const PAGE_NAMES: usize = 1000;
 
-/// After how much time a page ends early, to stay within the caller's timeout on a slow network.
+/// The time after which a page ends early, to stay within the caller's timeout on a slow network.
 const PAGE_TIME: Duration = Duration::from_millis(500);
 
 /// Returns the first `limit` holders of a lock.
@@ -34,7 +35,7 @@ pub(crate) async fn queued_claims(queue: &Queue<'_>) -> Result<Vec<Holder>> {
     claims.iter().map(|claim| holder(queue.name, claim)).collect()
 }
 
-/// Ends the current grants, or only the one with this token.
+/// Ends the grants of all holders, or `only` the grant with that token.
 pub(crate) async fn force_release(queue: &Queue<'_>, only: Option<FencingToken>) -> Result<Release> {
     let mut holders = read_holders(queue, queue.list_latest().await?, usize::MAX).await?;
     if let Some(only) = only {
@@ -59,7 +60,7 @@ pub(crate) async fn page(
     prefix: &str,
     after: Option<&LockName>,
 ) -> Result<Page<Holder>> {
-    // This also brings the server up to date for the reads below.
+    // `list_latest` also brings the server up to date, so the reads below do not have to.
     let children = session.list_latest(root_path(root)).await?;
     let is_requested = |name: &LockName| name.as_str().starts_with(prefix) && after.is_none_or(|after| name > after);
     let mut names = Vec::from_iter(children.iter().filter_map(|child| lock_name(child)).filter(is_requested));
@@ -82,13 +83,15 @@ pub(crate) async fn page(
 
 async fn first_holder(session: &Session, root: &str, name: &LockName) -> Result<Option<Holder>> {
     let queue = Queue::new(session, root, name);
-    let holders = read_holders(&queue, queue.list().await?, 1).await?;
+    let limit = 1;
+    let holders = read_holders(&queue, queue.list().await?, limit).await?;
     let Some(first) = holders.first() else { return Ok(None) };
     holder(name, first).map(Some)
 }
 
-/// Returns up to `limit` holders and their data, starting from a listing of the lock's znode. The holders are the first
-/// claim in the queue, and if that is a reader, the readers that follow it.
+/// Returns up to `limit` holders and their data. `children` is a listing of the lock's znode.
+///
+/// The first claim in the queue is a holder. If it is a reader, the readers that directly follow it are holders too.
 async fn read_holders(queue: &Queue<'_>, mut children: Vec<String>, limit: usize) -> Result<Vec<StoredClaim>> {
     loop {
         let mut claims = queue.order(children).await?;

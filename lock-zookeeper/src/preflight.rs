@@ -22,7 +22,8 @@ struct Server<'a> {
     session: Arc<Session>,
 }
 
-/// With one server, this only opens a session. With several, a test lock has to show that they form one ensemble.
+/// Runs the minimum of checks. With one server, that means only opening a session. With several servers, all checks
+/// run, because only the test lock can show that the servers form one ensemble.
 pub(crate) async fn quick_preflight(
     pool: &SessionPool,
     acquirer: &Acquirer,
@@ -49,7 +50,8 @@ pub(crate) async fn preflight(pool: &SessionPool, acquirer: &Acquirer, root: &st
     }
 }
 
-/// The test lock fails briefly after a server has crashed, and during a leader election.
+/// Whether the finding is a failure of the test lock that a retry may fix. Such failures occur for a short time after a
+/// server has crashed, and during a leader election.
 fn is_transient(finding: &Finding) -> bool {
     finding.check == "rights" && finding.error.as_ref().is_some_and(|error| error.kind() == ErrorKind::Unavailable)
 }
@@ -69,7 +71,7 @@ async fn run_checks(pool: &SessionPool, acquirer: &Acquirer, root: &str, ttl: Du
         address: &ensemble.servers[probe.route.server],
         session: Arc::new(Session::new(probe, ensemble, &dialer)),
     }));
-    // Spreads clients over the servers, since the first session may be kept.
+    // The pool may keep the first of these sessions. Shuffle them, so that clients are spread over the servers.
     fastrand::shuffle(&mut servers);
 
     match test_lock(acquirer, root, &servers).await {
@@ -79,7 +81,7 @@ async fn run_checks(pool: &SessionPool, acquirer: &Acquirer, root: &str, ttl: Du
             }
             join_all(servers.into_iter().map(|server| pool.adopt_or_close(server.session, wanted))).await;
             report_progress();
-            // The next lock will need this session.
+            // Make sure that the pool has a session, since the next acquire will need one.
             pool.any_or_open(wanted).await?;
             findings.push(Finding::good("rights", "a lock was acquired, extended and released"));
         }
@@ -93,7 +95,7 @@ async fn run_checks(pool: &SessionPool, acquirer: &Acquirer, root: &str, ttl: Du
 async fn test_lock(acquirer: &Acquirer, root: &str, servers: &[Server<'_>]) -> Result<()> {
     let lost = || Error::new(ErrorKind::Unavailable, "a test lock disappeared immediately after it was acquired");
     let mut claim = Claim::on_trial();
-    // Saves a round trip.
+    // A claim that may queue does not list the queue before it joins, which saves a round trip.
     claim.may_queue = true;
     let queues = Vec::from_iter(servers.iter().map(|server| Queue::new(&server.session, root, &claim.name)));
     let queue = &queues[0];
@@ -103,13 +105,13 @@ async fn test_lock(acquirer: &Acquirer, root: &str, servers: &[Server<'_>]) -> R
 
     // A server that responds, but does not find the claim, belongs to another ensemble.
     let lookups = queues.iter().map(|queue| queue.find(&claim));
-    let found = gather(lookups.collect(), |_| true).await;
+    let found = gather(lookups.collect(), |_znodes| true).await;
     let foreign_index = found.iter().position(|znodes| znodes.as_ref().is_ok_and(Vec::is_empty));
     let extended = queue.extend(&claim, &own).await;
     report_progress();
 
-    // Cleans up even if the extension failed. The server would keep the lock's znode for a minute, and many clients may
-    // connect in that time.
+    // Clean up even if the extension failed. Delete the lock's znode too: the server would keep it for a minute, and in
+    // that time many clients may connect and each leave such a znode.
     let existed = queue.remove(&own).await?;
     queue.session.delete(&queue.path).await?;
 
@@ -125,7 +127,7 @@ async fn test_lock(acquirer: &Acquirer, root: &str, servers: &[Server<'_>]) -> R
     Ok(())
 }
 
-/// Reports a server that is not in an ensemble, and so has an empty configuration znode.
+/// Reports a standalone server, which is recognized by its empty configuration znode.
 async fn standalone(session: &Session) -> Option<Finding> {
     let Ok(Some((config, _))) = session.get("/zookeeper/config").await else { return None };
     if !config.is_empty() {
@@ -183,7 +185,7 @@ fn session_limits(servers: &[Address], probes: &[Result<Connection>], ttl: Durat
     findings
 }
 
-/// Warns if the longest session that the servers grant is too short for this TTL.
+/// Warns if `ttl` exceeds `allowed`, which is the longest TTL that the servers' `maxSessionTimeout` permits.
 fn ttl_limit(allowed: Duration, ttl: Duration) -> Finding {
     if allowed >= ttl {
         return Finding::good("ttl", format!("the servers' maxSessionTimeout allows a TTL of {ttl:?}"));

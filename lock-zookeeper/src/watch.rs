@@ -10,36 +10,40 @@ use crate::protocol::znode_names::{ClaimZnode, by_sequence, conflicting, may_dow
 use crate::session::pool::SessionPool;
 use crate::session::{Retry, Session};
 
-/// Returns when the event may have happened. Never returns if the watch cannot be set: the core then polls.
+/// Returns when the event might have happened. If the watch cannot be set, this function never returns, and lock-core
+/// falls back on polling.
 pub(crate) async fn watch(sessions: &SessionPool, root: &str, claim: &Claim, what: Watching) {
-    let watched = match live_znode(sessions, claim) {
+    let outcome = match live_znode(sessions, claim) {
         Some((session, own)) => {
             let queue = Queue::new(&session, root, &claim.name);
-            let watch = || async {
+            let wait_for_event = || async {
                 match what {
                     Watching::Grant => wait_for_deletion(&queue, &own.name).await.map(drop),
                     _ => wait_for_turn(&queue, claim, Some(&own)).await,
                 }
             };
-            // The holder must learn of the session's end even if the watch was never armed.
-            let watched = session.retry_until_ended(watch).await;
-            if session.has_ended() { Ok(()) } else { watched }
+            let result = session.retry_until_ended(wait_for_event).await;
+            // The end of the session counts as the event, so that the holder learns of it even if the watch was never
+            // armed.
+            if session.has_ended() { Ok(()) } else { result }
         }
-        // The claim's znode is lost with its session.
+        // The claim had a znode, but has lost it with its session. Report that immediately.
         None if claim.place.is_some() => Ok(()),
+        // The claim has not joined the queue, so it waits for all conflicting claims.
         None => match sessions.any().await {
             Ok(session) => wait_for_turn(&Queue::new(&session, root, &claim.name), claim, None).await,
             Err(error) => Err(error),
         },
     };
-    if watched.is_err() {
+    if outcome.is_err() {
         pending().await
     }
 }
 
-/// Returns when the first claim in the lock's queue may no longer be `seen`.
+/// Returns when the first claim in the lock's queue might differ from the holder that the caller has `seen`. If the
+/// watch cannot be set, this function never returns.
 pub(crate) async fn watch_holder(sessions: &SessionPool, root: &str, name: &LockName, seen: Option<&Holder>) {
-    let watched = async {
+    let wait_for_change = async {
         let session = sessions.any().await?;
         let queue = &Queue::new(&session, root, name);
         let changed = session.retry_until_ended(|| async move {
@@ -53,7 +57,7 @@ pub(crate) async fn watch_holder(sessions: &SessionPool, root: &str, name: &Lock
         let result = changed.await;
         if session.has_ended() { Ok(()) } else { result }
     };
-    if watched.await.is_err() {
+    if wait_for_change.await.is_err() {
         pending().await
     }
 }
@@ -74,7 +78,8 @@ async fn wait_for_turn(queue: &Queue<'_>, claim: &Claim, own: Option<&ClaimZnode
     }
 }
 
-/// Waits until no conflicting claim may be ahead of this one. If that is certain, marks the claim for a handoff.
+/// Waits until all conflicting claims ahead of this one might be gone. If they are certainly gone, also marks the claim
+/// as first, so that it can acquire the lock without a request.
 async fn wait_for_predecessors(queue: &Queue<'_>, claim: &Claim, own: Option<&ClaimZnode>) -> Result<()> {
     let handoff = &queue.session.handoff;
     loop {
@@ -92,7 +97,8 @@ async fn wait_for_predecessors(queue: &Queue<'_>, claim: &Claim, own: Option<&Cl
         };
 
         if let Some(second_last) = ahead.next_back() {
-            // The queue is then listed again while the predecessor holds the lock, which speeds up the handoff.
+            // Several conflicting claims are ahead, so wait for the second last one rather than for the predecessor.
+            // The next listing then happens while the predecessor holds the lock, and does not delay the handoff.
             wait_for_deletion(queue, second_last).await?;
             if queue.session.has_ended() {
                 return Ok(());
@@ -100,6 +106,7 @@ async fn wait_for_predecessors(queue: &Queue<'_>, claim: &Claim, own: Option<&Cl
             continue;
         }
 
+        // Only the predecessor is ahead. Its deletion makes this claim first, unless the predecessor downgrades.
         if let Some(own) = own_in_queue
             && !may_downgrade(predecessor)
         {
@@ -114,12 +121,12 @@ async fn wait_for_predecessors(queue: &Queue<'_>, claim: &Claim, own: Option<&Cl
     }
 }
 
-/// Waits until the queue may have a claim, or the connection fails.
+/// Waits until a claim might have joined the queue, or until the connection fails.
 async fn wait_for_claim(queue: &Queue<'_>) -> Result<()> {
     let armed = queue.session.request(Retry::Yes, |connection| async move {
         let (has_changed, watcher) = match connection.client.list_and_watch_children(&queue.path).await {
             Ok((children, watcher)) => (!by_sequence(children).is_empty(), watcher),
-            // The server removes an empty container.
+            // The lock has no znode, since the server removes empty containers. Watch for the znode's creation instead.
             Err(Error::NoNode) => {
                 let (stat, watcher) = connection.client.check_and_watch_stat(&queue.path).await?;
                 (stat.is_some(), watcher)
@@ -128,7 +135,10 @@ async fn wait_for_claim(queue: &Queue<'_>) -> Result<()> {
         };
         if has_changed { Ok(None) } else { Ok(Some((connection, watcher))) }
     });
-    if let Some((connection, watcher)) = armed.await?.flatten() {
+    // `request` returns `None` for a missing znode, but the closure has already handled that case.
+    let Some(watch_if_unchanged) = armed.await? else { return Ok(()) };
+    // The closure returns `None` if the queue has already changed, so that there is nothing to wait for.
+    if let Some((connection, watcher)) = watch_if_unchanged {
         let _ = connection.response(async { Ok(watcher.changed().await) }).await;
     }
     Ok(())
@@ -142,7 +152,7 @@ enum WatchEnd {
     Interrupted,
 }
 
-/// Waits until a claim's znode may have been deleted. The watch is set again after each reconnect.
+/// Waits until a claim's znode might have been deleted. The watch is set again after each reconnect.
 async fn wait_for_deletion(queue: &Queue<'_>, name: &str) -> Result<WatchEnd> {
     let session = queue.session;
     let path = &queue.child_path(name);
@@ -152,6 +162,7 @@ async fn wait_for_deletion(queue: &Queue<'_>, name: &str) -> Result<WatchEnd> {
     while session.reconnector.connection().await.is_ok() {
         match watch_once(session, path).await {
             Ok(WatchEnd::Interrupted) => {}
+            // Even a deletion is reported as `Interrupted` here, since the reconnect may have hidden other changes.
             Ok(WatchEnd::Deleted) | Err(_) => break,
         }
     }

@@ -51,13 +51,16 @@ pub(crate) async fn list(sessions: &SessionPool, root: &str, after: Option<&Lock
     Ok(names_after(children.iter().filter_map(|child| lock_name(child.strip_prefix(PREFIX)?)), after))
 }
 
-/// No lock has this znode, since a `%` in a name is escaped. It is a child of the root, because a common parent would
-/// have the ACL of its first creator, and shut out the other identities that share the root.
+/// Returns the path of a watermark's znode. The path cannot collide with a lock's znode, since a `%` in a lock's name
+/// is escaped.
+///
+/// Each watermark is a direct child of the root. A separate parent for all watermarks would have the ACL of the client
+/// that created it, and would shut out the other identities that share the root.
 fn path(root: &str, name: &LockName) -> String {
     format!("{root}/{PREFIX}{}", escape(name))
 }
 
-/// Reads a znode as of a time after this call began.
+/// Reads a znode. The result reflects every write that completed before this call began.
 async fn read(session: &Session, path: &str) -> Result<Option<(Vec<u8>, Stat)>> {
     let read = session.request(Retry::Yes, |connection| async move {
         let barrier = connection.barrier();
@@ -68,7 +71,7 @@ async fn read(session: &Session, path: &str) -> Result<Option<(Vec<u8>, Stat)>> 
     read.await
 }
 
-/// Replaces this `version` of a znode, or creates it if there is none.
+/// Overwrites the znode if it still has this `version`. If `version` is `None`, creates the znode instead.
 async fn write(session: &Session, path: &str, data: &[u8], version: Option<i32>) -> Result<WriteOutcome> {
     let options = &CreateMode::Persistent.with_acls(session.acls);
     let write = session.request(Retry::Yes, |connection| async move {

@@ -12,11 +12,14 @@ pub(super) fn with_login(connector: Connector, login: &Login, uses_sasl: bool) -
     Ok(connector.with_auth("digest", identity.expose().as_bytes()))
 }
 
-/// Rejects the credentials that the client crate encodes incorrectly, which would look like a wrong password. The
-/// crate does not escape the user, and hashes UTF-8 where the server expects Latin-1.
+/// Returns the SASL options for these credentials.
+///
+/// Fails for credentials that the client crate would encode incorrectly, since the server's rejection would look like a
+/// wrong password. The crate does not escape the user name, and it hashes text as UTF-8 where the server expects
+/// Latin-1.
 fn sasl(user: &str, password: &str) -> Result<SaslOptions> {
-    let is_latin1 = |text: &str| !text.is_ascii() && text.chars().all(|character| character <= '\u{ff}');
-    if user.contains(['"', '\\']) || is_latin1(user) || is_latin1(password) {
+    let is_non_ascii_latin1 = |text: &str| !text.is_ascii() && text.chars().all(|character| character <= '\u{ff}');
+    if user.contains(['"', '\\']) || is_non_ascii_latin1(user) || is_non_ascii_latin1(password) {
         let message = "invalid SASL credentials: expected ASCII, and no double quote or backslash in the user";
         return Err(Error::new(ErrorKind::InvalidConfig, message));
     }

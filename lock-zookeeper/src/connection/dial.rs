@@ -14,17 +14,21 @@ use crate::connection::tls_tunnel::{self, Tunnel};
 use crate::connection::{Connection, Endpoint, Route, tls};
 use crate::error::{classify, is_retryable};
 
-/// The connection timeout is how long a server may be unresponsive before its connection is replaced. It is a sixth of
-/// the session timeout, which leaves time to try several servers. This lower bound lets a busy server stall for 500 ms.
+/// The lower bound of the connection timeout. It lets a busy server stall for 500 ms.
+///
+/// The connection timeout is how long a server may be unresponsive before its connection is replaced. Within its
+/// bounds, it is a sixth of the session timeout, which leaves time to try several servers.
 const MIN_CONNECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The upper bound of the connection timeout, unless 3/5 of `op_timeout` is longer.
 const MAX_CONNECTION_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a connect is pending before a second attempt starts, which may take the whole `connect_timeout`.
+/// How long the short attempts to connect run alone. After this delay a long attempt starts beside them, and that
+/// attempt may take the whole `connect_timeout`.
 const LONG_ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 
-/// The settings of one session's connections. Not `Debug`: the connector would print the SASL password.
+/// The settings of one session's connections. This type does not implement `Debug`, because the connector would print
+/// the SASL password.
 #[derive(Clone)]
 pub(crate) struct Dialer {
     connector: Connector,
@@ -41,7 +45,7 @@ pub(crate) struct Dialer {
 }
 
 impl Dialer {
-    /// Reads the current certificates, for a session with the `wanted` timeout.
+    /// Creates the settings for a session with the `wanted` timeout. Reads the current certificates.
     pub(crate) async fn new(
         access: Arc<Access>,
         certificates: Arc<tls::Certificates>,
@@ -88,16 +92,19 @@ impl Dialer {
         Self { connector: self.connector.clone().with_session(session.clone()), ..self.clone() }
     }
 
+    /// Connects over `route`, either directly or through a tunnel, and requests the `wanted` session timeout.
     pub(crate) async fn connect(&self, route: Route, wanted: Duration) -> Result<Connection, zookeeper_client::Error> {
         let connector = self.connector.clone().with_connection_timeout(route.timeout);
         let (address, tls) = match route.endpoint.clone() {
             Endpoint::Direct(endpoint) => {
                 let connect = Box::pin(connector.with_session_timeout(wanted).connect(&endpoint));
+                // A direct connection has no transport to keep alive, hence the `()`.
                 return Connection::establish(connect, (), route, self.clock.now()).await;
             }
             Endpoint::Tunnel(address, tls) => (address, tls),
         };
 
+        // The route needs a tunnel: open the TLS stream here, and let the client crate connect to the tunnel's port.
         let server = timeout(route.timeout, Stream::connect(address, Some(&tls))).await;
         let Ok(Ok(server)) = server else { return Err(zookeeper_client::Error::ConnectionLoss) };
         let tunnel = Arc::new(Tunnel::open(server, wanted).await.map_err(tls_tunnel::failure)?);
@@ -109,10 +116,11 @@ impl Dialer {
         }
     }
 
-    /// Connects to any address of a server, and retries for as long as it is unresponsive.
+    /// Connects to any address of a server, and retries for as long as the server is unresponsive.
     ///
-    /// The client crate has one timeout for connecting and for detecting a dead connection. Short attempts recover
-    /// quickly from a stuck one, and a long attempt beside them gets through slow DNS or a slow handshake.
+    /// The client crate uses the same timeout for connecting and for detecting a dead connection, and no single value
+    /// suits both. So two kinds of attempts run concurrently. Repeated attempts with a short timeout recover quickly
+    /// when one of them is stuck. One attempt with a long timeout succeeds even if DNS or the handshake is slow.
     pub(crate) async fn open(&self, host: &RemoteHost, server: usize, wanted: Duration) -> Result<Connection, Failure> {
         let short = async {
             loop {
@@ -124,7 +132,7 @@ impl Dialer {
         };
         let long = async {
             sleep(LONG_ATTEMPT_DELAY).await;
-            // The client crate ignores a longer timeout than this.
+            // The client crate ignores a connection timeout above 3/5 of the session timeout.
             self.attempt(host, server, wanted, self.connect_timeout.min(wanted * 3 / 5)).await
         };
         tokio::select! {
@@ -146,14 +154,16 @@ impl Dialer {
 
         let crate_runs_tls = cfg!(feature = "tls-aws-lc-rs") && self.access.tls.is_some() && !host.has_detour();
         if crate_runs_tls {
-            // The client crate verifies the certificate against the name that it connects to, so it has to resolve it.
+            // The client crate verifies the certificate against the name that it connects to. So it gets the host name
+            // rather than an address, and resolves the name itself.
             let endpoint = Endpoint::Direct(format!("tcp+tls://{}", host.address()));
             if let Some(connection) = self.try_route(route(endpoint), wanted).await? {
                 return Ok(connection);
             }
         }
 
-        // Try each address. If the client crate has already failed above, this only diagnoses the cause.
+        // Try each address of the host. If `crate_runs_tls` is set, the attempt above has already failed, and the code
+        // below only diagnoses the cause.
         let loaded = self.certificates.loader.load_standard(self.access.tls.as_ref(), &host.address().host).await;
         let tls = &loaded.map_err(Failure::Rejected)?.map(Arc::new);
         let addresses = host.resolve().await.map_err(Failure::Unreachable)?;
@@ -170,7 +180,7 @@ impl Dialer {
         first_success(attempts.collect(), RemoteHost::ATTEMPT_DELAY).await.map_err(Failure::most_informative)
     }
 
-    /// Returns `None` for a failure whose cause the client crate does not report.
+    /// Connects over `route`. Returns `None` if that fails and the client crate does not report the cause.
     async fn try_route(&self, route: Route, wanted: Duration) -> Result<Option<Connection>, Failure> {
         let deadline = Instant::now() + route.timeout;
         match self.connect(route, wanted).await {

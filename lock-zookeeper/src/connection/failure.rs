@@ -1,4 +1,4 @@
-//! Diagnoses the cause of a failed connection attempt, which neither the client crate nor the tunnel reports.
+//! Diagnoses why a connection attempt has failed. Neither the client crate nor the tunnel reports the cause.
 use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -24,7 +24,8 @@ impl Failure {
         match probed {
             Err(error) if error.kind() != ErrorKind::Unavailable => Self::Rejected(error),
             Err(error) if !is_connection_reset(&error) => Self::Unreachable(error),
-            // The server accepts connections, so it must have closed the one that failed.
+            // The probe has reached the server, so the server itself must have closed the connection of the failed
+            // attempt.
             _ => Self::Closed { is_secure: tls.is_some() },
         }
     }
@@ -66,12 +67,13 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Opens a connection as the client crate does, to find out why that failed.
+/// Opens a connection in the same way as the client crate, to find out why the crate's attempt has failed.
 async fn probe(address: SocketAddr, tls: Option<&TlsClient>) -> Result<()> {
     let started = Instant::now();
     let mut stream = Stream::connect(address, tls).await?;
     if tls.is_some() {
-        // With TLS 1.3, the server rejects a client certificate one round trip after the handshake.
+        // With TLS 1.3, the server rejects a client certificate one round trip after the handshake. Read briefly, so
+        // that such a rejection shows in the stream's status.
         let _ = timeout(started.elapsed() * 2, stream.read_u8()).await;
     }
     match stream.status().failure() {

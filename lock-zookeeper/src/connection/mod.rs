@@ -1,8 +1,8 @@
-//! One TCP connection to one server, which never reconnects.
+//! One TCP connection to one server. A connection never reconnects.
 //!
-//! By default, zookeeper-client reconnects to any server and does not report the session timeout that it negotiates
-//! there. So this module runs the crate's I/O task itself, through the crate's executor hook, and stops polling it at
-//! the first disconnect.
+//! By default, zookeeper-client reconnects to any server, and does not report the session timeout that it negotiates
+//! there. To prevent such a reconnect, this module intercepts the crate's I/O task through the crate's executor hook.
+//! It polls that task itself, and stops polling at the first disconnect.
 
 mod authentication;
 pub(crate) mod dial;
@@ -40,7 +40,8 @@ pub(crate) struct Route {
     pub(crate) endpoint: Endpoint,
     /// The client crate's connection timeout.
     pub(crate) timeout: Duration,
-    /// How long requests may go without any response, if `timeout` is too long to detect a dead connection.
+    /// How long requests may go without any response before the connection counts as dead. This is `Some` if `timeout`
+    /// is too long to detect a dead connection, and `None` if the client crate detects that in time.
     pub(crate) stall_timeout: Option<Duration>,
 }
 
@@ -52,7 +53,8 @@ pub(crate) enum Endpoint {
     Tunnel(SocketAddr, Arc<TlsClient>),
 }
 
-/// Dropping a connection closes its session, unless it is disconnected by then.
+/// A connection that carries a session. Dropping it closes the session, unless the connection has already failed or
+/// been disconnected.
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) client: Client,
@@ -76,7 +78,8 @@ impl Spawn for Spawned {
 }
 
 impl Connection {
-    /// `transport` is kept for as long as the client crate uses its socket.
+    /// Runs `connect`, and takes over the I/O task that it spawns. `transport`, such as a tunnel, is kept alive for as
+    /// long as the client crate uses its socket.
     pub(crate) async fn establish(
         connect: impl Future<Output = Result<Client, Error>>,
         transport: impl Send + 'static,
@@ -99,7 +102,8 @@ impl Connection {
         tokio::spawn(drive(task, transport, client.clone(), disconnected.clone(), dropped.clone()));
 
         let last_response = Mutex::new(Instant::now());
-        // Opening a session is a write, so later writes may take as long as this connect did.
+        // Opening a session is a write, so later writes may take as long as this connect did. Add that time to the
+        // stall timeout.
         route.stall_timeout = route.stall_timeout.map(|limit| limit + started.elapsed());
         Ok(Self { client, route, requested_at, last_response, disconnected, _dropped: dropped.drop_guard() })
     }
@@ -123,7 +127,8 @@ impl Connection {
         self.disconnected.clone().cancelled_owned()
     }
 
-    /// Returns a guard that disconnects without closing the session, unless it is disarmed.
+    /// Returns a guard that disconnects when it is dropped, unless it was disarmed. Disconnecting does not close the
+    /// session.
     pub(crate) fn disconnect_on_drop(&self) -> DropGuard {
         self.disconnected.clone().drop_guard()
     }
@@ -144,7 +149,8 @@ impl Connection {
         }
     }
 
-    /// Resolves when nothing has been received for the route's stall timeout, counted from now at the earliest.
+    /// Resolves when no response has arrived for the route's stall timeout. The timeout counts from the start of this
+    /// call or from the last response, whichever is later.
     async fn stalled(&self) {
         let Some(limit) = self.route.stall_timeout else { return pending().await };
         let mut since = Instant::now();
@@ -154,8 +160,10 @@ impl Connection {
         }
     }
 
-    /// Immediately sends a write that changes nothing. If it succeeds, later reads see every write that completed
-    /// before it. ZooKeeper's `sync` does not guarantee that, since it does not go through the quorum.
+    /// Sends a write that changes nothing. The write is sent by this call, before the returned future is polled.
+    ///
+    /// If the write succeeds, later reads see every write that completed before it. ZooKeeper's `sync` does not
+    /// guarantee that, since it does not go through the quorum.
     pub(crate) fn barrier(&self) -> impl Future<Output = Result<(), Error>> {
         let deleted = self.client.delete(MISSING_PATH, None);
         async move {
@@ -166,7 +174,8 @@ impl Connection {
         }
     }
 
-    /// Closes the session, and waits so that the connection stops counting against `maxClientCnxns`.
+    /// Closes the session, and waits for the disconnect. After that, the connection no longer counts against
+    /// `maxClientCnxns`.
     pub(crate) async fn close(self) {
         let closed = self.disconnected();
         drop(self);
@@ -174,7 +183,8 @@ impl Connection {
     }
 }
 
-/// Polls the client crate's I/O task until the first disconnect, and keeps the task until the connection is dropped.
+/// Polls the client crate's I/O task until the first disconnect. After that, keeps the task alive without polling it,
+/// until the `Connection` is dropped.
 async fn drive(
     task: Task,
     _transport: impl Send,
@@ -186,7 +196,8 @@ async fn drive(
     let disconnect_on_drop = disconnected.clone().drop_guard();
     let mut states = client.state_watcher();
     let connection_lost = async { while states.changed().await != SessionState::Disconnected {} };
-    // The task closes the session when it sees that the last client is dropped.
+    // The I/O task closes the session when it sees that the last `Client` is dropped. So once the `Connection` is
+    // dropped, drop this remaining `Client` too, unless the session has to survive a disconnect.
     let close = async {
         dropped.cancelled().await;
         if !disconnected.is_cancelled() {

@@ -21,9 +21,11 @@ pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// The first backoff after a failed connection attempt. It doubles up to [`HEDGE_DELAY`].
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The longest session timeout that is requested from a server before it has responded. A survey requests it too,
-/// unless the TTL needs more. A session that the client cannot close, such as one that a paused server opens when it
-/// resumes, lasts this long.
+/// The longest session timeout that the client requests from a server that has not responded yet. The limit matters
+/// because a session that the client cannot close lasts for its whole timeout. For example, a paused server opens such
+/// a session when it resumes.
+///
+/// A survey of the servers' `maxSessionTimeout` requests this timeout too, unless the TTL needs a longer one.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -56,8 +58,8 @@ impl Ensemble {
         }
     }
 
-    /// Runs `connect` with the current credentials and certificates, for a session with the `wanted` timeout. Returns
-    /// the settings that worked, along with its result.
+    /// Creates a dialer with the current credentials and certificates, for a session with the `wanted` timeout, and
+    /// runs `connect` with it. Returns the dialer that worked, and the result of `connect`.
     pub(crate) async fn with_dialer<T, F>(&self, wanted: Duration, connect: impl Fn(Dialer) -> F) -> Result<(Dialer, T)>
     where
         F: Future<Output = Result<T>>,
@@ -76,12 +78,13 @@ impl Ensemble {
         self.authenticator.authenticate(&self.timeouts, attempt).await
     }
 
-    /// Opens a session on the first server that grants `at_least` of the `wanted` timeout.
+    /// Opens a session, for which it requests the `wanted` timeout. Uses the first server that grants `at_least` the
+    /// given minimum.
     pub(crate) async fn connect(&self, dialer: &Dialer, wanted: Duration, at_least: Duration) -> Result<Connection> {
         let mut order = Vec::from_iter(0..self.servers.len());
         fastrand::shuffle(&mut order);
-        let suspect = lock(&self.suspects).clone();
-        order.sort_by_key(|server| suspect[*server]);
+        let is_suspect = lock(&self.suspects).clone();
+        order.sort_by_key(|server| is_suspect[*server]);
         self.connect_to(order, dialer, wanted, at_least).await
     }
 
@@ -89,7 +92,8 @@ impl Ensemble {
         lock(&self.suspects)[server] = true;
     }
 
-    /// Starts on the next server whenever an attempt fails or is slow. Retries while a server may be electing a leader.
+    /// Like `connect`, but tries the servers in this `order`. An attempt on the next server starts whenever an attempt
+    /// fails or is slow. Keeps retrying for as long as a server may be electing a leader.
     pub(crate) async fn connect_to(
         &self,
         order: Vec<usize>,
@@ -129,7 +133,8 @@ impl Ensemble {
                     return Ok(connection);
                 }
                 Ok(connection) => {
-                    // After this time, the caller's leases are short enough for this server, and the caller can retry.
+                    // `at_least` is the remaining time of the caller's leases, so after `shortfall` this server's
+                    // timeout will cover them. Give up by then, so that the caller can retry with a lower minimum.
                     let shortfall = at_least - connection.timeout();
                     deadline = deadline.min(Instant::now() + shortfall);
                     Failure::TimeoutTooShort
@@ -137,7 +142,8 @@ impl Ensemble {
                 Err(failure) => failure,
             };
 
-            // Only a slow connection is worth the whole `connect_timeout`.
+            // Use the whole `connect_timeout` only if a server is slow to respond. If all servers have failed outright,
+            // give up within the timeout of a request.
             let is_slow = failures.iter().any(|failure| matches!(failure, Failure::Unresponsive));
             if !is_slow && started.elapsed() + HEDGE_DELAY >= timeouts.request_timeout() {
                 break;
@@ -145,7 +151,8 @@ impl Ensemble {
 
             let mut delay = backoffs[position].advance();
             if matches!(failures[position], Failure::TimeoutTooShort | Failure::Rejected(_)) {
-                // A prompt retry would fail too. The backoff continues from this longer delay.
+                // A prompt retry would fail too, so wait for the timeout of a request. The server's backoff then
+                // continues from this longer delay, up to its usual limit.
                 delay = timeouts.request_timeout();
                 backoffs[position] = Backoff::new((delay * 2).clamp(MIN_BACKOFF, HEDGE_DELAY), HEDGE_DELAY);
             }
@@ -168,7 +175,8 @@ impl Ensemble {
         if is_short_lived { error } else { error.lasting() }
     }
 
-    /// Requests a long timeout only from a server that has just granted a short one in full.
+    /// Opens a session on one server. The first request is for at most `PROBE_TIMEOUT`. If the `wanted` timeout is
+    /// longer, it is requested in a second session, and only if the server has granted the first request in full.
     async fn open_on(&self, server: usize, dialer: &Dialer, wanted: Duration) -> Result<Connection, Failure> {
         let short = dialer.open(&self.hosts[server], server, wanted.min(PROBE_TIMEOUT)).await?;
         let is_capped_by_server = short.timeout() < PROBE_TIMEOUT;

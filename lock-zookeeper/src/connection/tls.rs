@@ -1,4 +1,5 @@
-//! TLS settings. With `tls-aws-lc-rs` zookeeper-client runs TLS, and otherwise a [tunnel](super::tls_tunnel) does.
+//! TLS settings. With the feature `tls-aws-lc-rs`, zookeeper-client runs TLS itself. Without that feature, a
+//! [tunnel](super::tls_tunnel) runs TLS.
 use std::fmt;
 
 use lock_core::{Error, ErrorKind, Result, Tls};
@@ -42,7 +43,7 @@ pub(super) fn read_options(tls: &Tls) -> Result<zookeeper_client::TlsOptions> {
             certificates.into_iter().map(|der| pem::encode(&pem::Pem::new("CERTIFICATE", der.to_vec()))).collect()
         }
     };
-    // The parser's own error can quote a private key.
+    // Discard the parser's own error, since it can quote a private key.
     let invalid = |option: &str| {
         let message = format!("invalid PEM file for {option}: expected certificates or an unencrypted key");
         Error::new(ErrorKind::InvalidConfig, message)

@@ -1,11 +1,15 @@
 //! Carries one connection of zookeeper-client over a stream that this crate has opened.
 //!
-//! The client crate's `tls` feature always enables aws-lc-rs in rustls, which makes `ClientConfig::builder` panic in an
-//! application that uses ring. The crate accepts no custom stream either, so it connects to a loopback port instead.
+//! The tunnel provides TLS without the client crate's `tls` feature. That feature always enables aws-lc-rs in rustls,
+//! which makes `ClientConfig::builder` panic in an application that uses ring. The client crate accepts no custom
+//! stream, so it connects to a loopback port, from which the tunnel forwards to the TLS stream.
 //!
 //! Any local process can connect to that port, and would then use our client certificate. So the first connection must
-//! present a secret, and no second one is accepted. The only field that the crate lets us choose, and sends before any
-//! response, is the session timeout of the connect request. It carries the secret, and is replaced by the real value.
+//! present a secret, and no second connection is accepted.
+//!
+//! The secret travels in the session timeout of the connect request. That is the only field that the client crate lets
+//! us choose and that it sends before any response. The tunnel replaces the secret with the real timeout before it
+//! forwards the request.
 use std::future::pending;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -17,7 +21,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, split}
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
-/// The start of the message of a local failure, which is no fault of the server.
+/// The start of the error message for a failure of the tunnel itself. Such a failure is local, and not the server's
+/// fault.
 pub(crate) const FAILURE: &str = "cannot use a loopback port for TLS";
 
 /// In a connect request, the timeout follows the length, the protocol version and the last zxid.
@@ -26,7 +31,7 @@ const TIMEOUT_OFFSET: usize = 4 + 4 + 8;
 /// The start of a connect request, up to and including the timeout.
 type Head = [u8; TIMEOUT_OFFSET + 4];
 
-/// Dropping a tunnel closes its port and both connections.
+/// A loopback port that forwards one connection to a server. Dropping the tunnel closes the port and both connections.
 pub(crate) struct Tunnel {
     /// Where the client crate has to connect.
     pub(crate) address: SocketAddr,
@@ -76,8 +81,8 @@ pub(crate) fn failure(cause: impl fmt::Display) -> zookeeper_client::Error {
 
 /// Returns a secret with 30 random bits, which is also a valid session timeout in milliseconds.
 fn random_secret() -> io::Result<u32> {
-    // The secret has to exceed any connection timeout, or the client crate would raise it. Twice this minimum is the
-    // limit of a positive `i32`.
+    // The secret has to exceed any connection timeout, because the client crate would raise a lower session timeout.
+    // Adding 30 random bits to this minimum still gives a positive `i32`.
     const MIN: u32 = 1 << 30;
     let random = getrandom::u32().map_err(|error| io::Error::other(error.to_string()))?;
     let thirty_bits = random >> 2;
@@ -92,7 +97,8 @@ async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, Head)> {
     Ok((client, head))
 }
 
-/// Unlike `copy_bidirectional`, it still delivers the server's last response after a write to the server has failed.
+/// Sends `head` to the server, and then copies data in both directions. Unlike `copy_bidirectional`, this function
+/// still delivers the server's last response after a write to the server has failed.
 async fn forward(head: Head, mut client: TcpStream, server: impl AsyncRead + AsyncWrite) {
     let (from_client, to_client) = client.split();
     let (from_server, to_server) = split(server);

@@ -14,7 +14,8 @@ use crate::session::pool::{Reservation, SessionPool};
 /// must not queue behind a large number of acquires.
 const CONCURRENT_ACQUIRES: usize = 64;
 
-/// How often an acquire starts over because a znode was deleted between two of its steps.
+/// The maximum number of attempts in one acquire. An acquire starts over if a znode was deleted between two of its
+/// steps.
 const MAX_ATTEMPTS: usize = 10;
 
 /// The state that one client's acquires share.
@@ -45,7 +46,10 @@ impl Acquirer {
         attempt
     }
 
-    /// Continues with the claim's znode in this session, or creates one. A znode of an older session expires with it.
+    /// Tries to acquire the lock with the znode that the claim has in this session, or creates a znode if it has none.
+    /// A znode from an older session is ignored, since it expires with that session.
+    ///
+    /// `is_new` means that the claim has just been assigned to this session, and so cannot have a znode in it.
     async fn resume_or_join(&self, queue: &Queue<'_>, claim: &Claim, is_new: bool) -> Result<Attempt> {
         if is_new {
             return self.join(queue, claim).await;
@@ -77,8 +81,11 @@ impl Acquirer {
         Err(Error::new(ErrorKind::Unavailable, "the lock's znode was deleted during every attempt to acquire it"))
     }
 
-    /// Creates the claim's znode. Returns `None` if the lock's znode was missing, or the new one was deleted meanwhile.
-    /// A claim that may not queue gets a znode only if a listing shows no conflicting claim.
+    /// Creates the claim's znode, and tries to acquire the lock with it. A claim that may not queue gets a znode only
+    /// if a listing shows no conflicting claim.
+    ///
+    /// Returns `None` if the caller has to retry, because the lock's znode was missing, or because the claim's znode
+    /// was deleted just after its creation.
     async fn try_join(&self, queue: &Queue<'_>, claim: &Claim) -> Result<Option<Attempt>> {
         if !claim.may_queue && is_contended(queue, claim).await? {
             return Ok(Some(Attempt::Contended(Contention::new())));
@@ -89,7 +96,8 @@ impl Acquirer {
         };
         let own = written.znode.clone();
         match grant_if_first(queue, claim, written).await {
-            // Undo the create here: without the permission to list the queue, a release could not find the znode.
+            // Delete the new znode now. The error may mean that the user is not allowed to list the queue, and then a
+            // later release could not find the znode.
             Err(error) if error.had_no_effect() => match queue.remove(&own).await {
                 Ok(_) => Err(error),
                 Err(_) => Err(error.with_possible_effect()),
@@ -111,8 +119,9 @@ async fn is_contended(queue: &Queue<'_>, claim: &Claim) -> Result<bool> {
 
 /// Tries to acquire the lock for a claim that already has a znode. Returns `None` if the znode no longer exists.
 async fn resume(queue: &Queue<'_>, claim: &Claim, own: &ClaimZnode) -> Result<Option<Attempt>> {
-    // A claim that is first stays first: a deleted znode does not return, and a new one is behind it. But after a lost
-    // response, the claim may have another znode with the same name.
+    // If a watch has seen the claim become first, the lock can be granted without a request. A claim that is first
+    // stays first, because a deleted znode does not return, and every new znode is behind the claim. The shortcut does
+    // not apply to an `unsure` claim: after a lost response, it may have a different znode with the same name.
     let is_first = queue.session.handoff.take_first(own.czxid);
     if is_first
         && !claim.unsure

@@ -1,4 +1,5 @@
-//! Creates the znodes of locks, and deletes the empty ones, of which the server removes only 10,000 per minute.
+//! Creates the znodes of locks, and deletes them once they are empty. The server deletes empty containers too, but only
+//! 10,000 per minute.
 //!
 //! A client deletes only znodes that it created: it cannot distinguish another client's container from a persistent
 //! znode that an operator or kazoo relies on.
@@ -15,8 +16,8 @@ use crate::session::Session;
 /// How many znodes are kept for reuse. Acquiring a lock that has no znode takes two more round trips.
 const KEPT: usize = 512;
 
-/// How many znodes are checked for each new one. More than one, so that sweeping outpaces creation although some
-/// znodes are still in use.
+/// How many existing znodes are checked for deletion whenever a new one is created. Some of the checked znodes are
+/// still in use, so the ratio has to exceed 1 for deletion to outpace creation.
 const SWEEP_RATIO: usize = 2;
 
 const CONCURRENT_SWEEPS: usize = 64;
@@ -48,7 +49,8 @@ impl Containers {
         result
     }
 
-    /// Checks up to `count` znodes, and deletes the empty ones. After an error, a znode is left to the server.
+    /// Checks up to `count` znodes, and deletes the empty ones. If a request for a znode fails, the client forgets that
+    /// znode, and leaves its deletion to the server.
     pub(crate) async fn sweep(&self, session: &Session, count: usize) {
         let count = count.min(lock(&self.created).len());
         stream::iter(0..count).for_each_concurrent(CONCURRENT_SWEEPS, |_| self.sweep_next(session)).await;
@@ -63,7 +65,7 @@ impl Containers {
         if stat.num_children > 0 {
             lock(&self.created).push_back(container);
         } else {
-            // The server rejects this if a claim has arrived meanwhile.
+            // The server rejects the deletion if a claim has joined the queue since the read.
             let _ = session.delete(&container.path).await;
         }
     }

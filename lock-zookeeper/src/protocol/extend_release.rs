@@ -32,7 +32,8 @@ pub(crate) async fn release(sessions: &SessionPool, root: &str, claim: &Claim) -
         existed = Queue::new(session, root, &claim.name).remove(own).await?;
     }
 
-    // A request whose response was lost may have created a znode, and a znode of an ended session may still exist.
+    // The claim may have other znodes, for two reasons. A request whose response was lost may have created one, or a
+    // znode of an ended session may still exist.
     let may_have_joined = claim.place.is_some() || reserved.is_some();
     let may_have_other_znodes = claim.unsure || (may_have_joined && live.is_none());
     if may_have_other_znodes {

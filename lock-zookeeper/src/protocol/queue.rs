@@ -1,7 +1,7 @@
 //! The requests that read and change the queue of one lock.
 //!
-//! The client crate sends a request when its future is created, so two requests that are created before the first is
-//! awaited share a round trip, and the server handles them in order.
+//! The client crate sends a request as soon as its future is created. So if two futures are created before the first is
+//! awaited, their requests share a round trip. The server handles them in order.
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -75,23 +75,25 @@ impl<'a> Queue<'a> {
             let sent = self.session.clock.now();
             let data = about.to_string();
             let stat = connection.client.set_data(path, data.as_bytes(), None);
-            let children = match listing {
+            let pending_listing = match listing {
                 Listing::Include => Some(connection.client.list_children(&self.path)),
                 Listing::Skip => None,
             };
 
-            let is_same = stat.await?.czxid == own.czxid;
+            let is_same_znode = stat.await?.czxid == own.czxid;
             self.session.record_write(sent);
-            let children = match children {
-                Some(children) => children.await.ok(),
+            let children = match pending_listing {
+                Some(pending_listing) => pending_listing.await.ok(),
                 None => None,
             };
-            if !is_same {
+            if !is_same_znode {
                 // The claim's znode was deleted, and a later one has its name.
                 return Ok(None);
             }
             Ok(Some(Written { znode: own.clone(), sent, children }))
         });
+        // The outer `None` means that no znode has this name, and the inner `None` that a different znode has it. In
+        // both cases the claim's znode is gone.
         Ok(written.await?.flatten())
     }
 
@@ -101,13 +103,15 @@ impl<'a> Queue<'a> {
         Ok(Some(self.session.timeout().lease(written.sent)))
     }
 
-    /// Replaces the start of a new holder's wait with the time of its grant. The time is only for display, so the
-    /// holder does not wait for the response. Each extension writes the time again.
+    /// Writes the time of the grant to a new holder's znode, which until then stores when the wait began.
+    ///
+    /// The time is only for display, so the holder does not wait for the response. If the write is lost, the next
+    /// extension writes the time again.
     pub(super) fn store_grant_time(&self, claim: &Claim, own: &ClaimZnode) {
         if claim.about_waiter().is_outdated_by(&claim.about)
             && let Some(connection) = self.session.reconnector.connected()
         {
-            // Creating the future sends the request.
+            // Creating the future sends the request, so the future can be dropped without being awaited.
             drop(connection.client.set_data(&self.child_path(&own.name), claim.about.to_string().as_bytes(), None));
         }
     }
@@ -143,7 +147,8 @@ impl<'a> Queue<'a> {
     /// Returns the claims among the `children` of the lock's znode, oldest first.
     pub(crate) async fn order(&self, children: Vec<String>) -> Result<Vec<String>> {
         let ClaimNames { mut ordered, overflowed } = by_sequence(children);
-        // After an overflow, only the transactions that created the znodes show their order.
+        // After the sequence numbers have overflowed, they no longer show the order. Read those znodes, and sort them
+        // by the transactions that created them.
         let found = try_join_all(overflowed.into_iter().map(|name| self.read(name))).await?;
         let mut later = Vec::from_iter(found.into_iter().flatten());
         later.sort_unstable_by_key(|claim| claim.znode.czxid);

@@ -6,7 +6,8 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_enco
 /// too, since ZooKeeper rejects some of them.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%').add(b'/');
 
-/// What precedes the sequence number in the name of a claim's znode, and the mode that it stands for.
+/// The known markers, each with the mode that it stands for. A marker is the text before the sequence number in the
+/// name of a claim's znode.
 const MARKERS: [(&str, Mode); 5] = [
     (MARKER, Mode::Exclusive),
     // kazoo's `Lock` or `WriteLock`, and its `ReadLock`.
@@ -22,7 +23,8 @@ const MARKER: &str = "-lock-";
 
 const CURATOR_WRITER: &str = "__WRIT__";
 
-/// What comes between a reader's owner and its marker. Clients that do not know it treat the reader as a writer.
+/// The text between the owner and the marker in the name of a reader's znode. Clients that do not recognize this text
+/// treat the reader as a writer.
 const READ: &str = "-read";
 
 /// The server pads a sequence number with zeros to this length.
@@ -41,7 +43,7 @@ pub(crate) fn lock_path(root: &str, name: &LockName) -> String {
 /// Returns the name of a lock's znode.
 pub(crate) fn escape(name: &LockName) -> String {
     let escaped = utf8_percent_encode(name.as_str(), ESCAPED).to_string();
-    // These two names are relative paths.
+    // ZooKeeper rejects the names `.` and `..` as relative paths, so their dots are escaped.
     if matches!(&*escaped, "." | "..") { escaped.replace('.', "%2E") } else { escaped }
 }
 
@@ -65,7 +67,8 @@ pub(crate) fn claim_path(root: &str, claim: &Claim) -> String {
     format!("{}/{}", lock_path(root, &claim.name), claim_prefix(claim.owner, claim.mode))
 }
 
-/// Returns the owner ID in one of our znodes or Curator's, and otherwise the text before the marker.
+/// Returns the owner in the name of a claim's znode. For our znodes and Curator's, that is the owner ID. For any other
+/// znode, it is the text before the marker.
 pub(crate) fn owner(znode: &str) -> String {
     if let Some(reader) = reader(znode) {
         return reader.to_string();
@@ -106,14 +109,15 @@ pub(crate) fn mode(znode: &str) -> Mode {
     split(znode).map_or(Mode::Exclusive, |parts| parts.mode)
 }
 
-/// Returns whether a claim may leave another one in its position. Curator's writer does when it downgrades to a reader.
+/// Returns whether the deletion of this znode might leave another claim in the same position of the queue. That happens
+/// when Curator's writer downgrades to a reader.
 pub(crate) fn may_downgrade(znode: &str) -> bool {
     znode.contains(CURATOR_WRITER)
 }
 
-/// Returns those of `znodes` that are claims and conflict with a claim in `own` mode.
-pub(crate) fn conflicting(znodes: &[String], own: Mode) -> impl DoubleEndedIterator<Item = &String> {
-    znodes.iter().filter(move |znode| sequence(znode).is_some() && own.conflicts_with(mode(znode)))
+/// Returns those of `znodes` that are claims and conflict with a claim in `own_mode`.
+pub(crate) fn conflicting(znodes: &[String], own_mode: Mode) -> impl DoubleEndedIterator<Item = &String> {
+    znodes.iter().filter(move |znode| sequence(znode).is_some() && own_mode.conflicts_with(mode(znode)))
 }
 
 /// Returns the sequence number of a claim's znode, or `None` for other data.
@@ -127,7 +131,7 @@ fn sequence(znode: &str) -> Option<i32> {
 
 /// The names of the claims in a queue.
 pub(crate) struct ClaimNames {
-    /// The claims that their sequence numbers put in order.
+    /// The claims with regular sequence numbers, sorted by number.
     pub(crate) ordered: Vec<String>,
     /// The later claims, whose numbers have overflowed, in no particular order.
     pub(crate) overflowed: Vec<String>,
@@ -141,8 +145,9 @@ impl ClaimNames {
 
 /// Sorts the claims among `children` by their sequence numbers.
 ///
-/// The server's counter stops at `i32::MAX` and repeats it. Creates that overlap there get negative numbers, which
-/// repeat too.
+/// When the server's counter reaches `i32::MAX`, it stops, and every later znode gets that same number. If creates run
+/// concurrently at that point, some get negative numbers, which are not unique either. All these claims count as
+/// overflowed.
 pub(crate) fn by_sequence(children: Vec<String>) -> ClaimNames {
     let mut ordered = Vec::new();
     let mut overflowed = Vec::new();

@@ -1,4 +1,4 @@
-//! Lets the next waiter in a queue acquire the lock without a request, once its watch has shown that it is first.
+//! Lets the next waiter in a queue acquire the lock without a request, once a watch has shown that the waiter is first.
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 
@@ -7,14 +7,16 @@ use lock_core::internal::lock;
 /// The claims of one session that are next in their queues, or have just become first.
 #[derive(Default)]
 pub(crate) struct Handoff {
-    /// Each claim that is next in its queue holds a clone, so the reference count shows whether there is one.
+    /// Each claim that is next in its queue holds a clone of this `Arc`. So the reference count shows whether the
+    /// session has such a claim.
     next: Arc<()>,
     /// The `czxid` of each znode that has become first since its claim last tried to acquire the lock.
     first: Mutex<HashSet<i64>>,
 }
 
 impl Handoff {
-    /// While the returned guard exists, heartbeats are frequent enough to grant a lease without a write.
+    /// Announces that a claim is next in its queue. While the returned guard exists, heartbeats are frequent enough to
+    /// grant a lease without a write.
     pub(crate) fn expect(&self) -> Arc<()> {
         Arc::clone(&self.next)
     }

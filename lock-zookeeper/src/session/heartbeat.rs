@@ -5,13 +5,14 @@ use tokio::time::{sleep, timeout};
 
 use crate::session::Session;
 
-/// Runs until the session ends. Without `close_if_idle`, an unused session would last as long as the process.
+/// Sends heartbeats until the session ends. Calls `close_if_idle` in each round, since an unused session would
+/// otherwise last as long as the process.
 pub(super) async fn run(session: Weak<Session>, close_if_idle: impl Fn(&Arc<Session>)) {
     while let Some(session) = session.upgrade().filter(|session| !session.has_ended()) {
         close_if_idle(&session);
         write_if_due(&session).await;
         let interval = session.timeout().ttl() / 10;
-        // The sleep must not keep the session open.
+        // Drop the strong reference, so that it does not keep the session open during the sleep.
         drop(session);
         sleep(interval).await;
     }

@@ -43,7 +43,8 @@ impl Negotiator {
         self.ensemble.connect(dialer, self.capped(wanted).unwrap_or(wanted), Duration::ZERO).await
     }
 
-    /// Returns how much of the `wanted` timeout every reachable server grants, if a recent survey shows that.
+    /// Returns the `wanted` timeout, capped at the lowest limit among the reachable servers. Returns `None` if no
+    /// recent survey shows what they would grant.
     pub(crate) fn capped(&self, wanted: Duration) -> Option<Duration> {
         let Survey { requested, lowest, at } = (*lock(&self.last_survey))?;
         // If every server granted the requested timeout, the survey says nothing about longer ones.
@@ -57,8 +58,8 @@ impl Negotiator {
         Some(lowest.min(wanted))
     }
 
-    /// Requests at least the `wanted` timeout from each server, and records the lowest that one grants. Fails if no
-    /// server accepts writes.
+    /// Opens a session with at least the `wanted` timeout on each server, and records the lowest timeout that any
+    /// server grants. Returns one result per server. Fails if no server accepts writes.
     pub(crate) async fn survey(&self, dialer: &Dialer, wanted: Duration) -> Result<Vec<Result<Connection>>> {
         let dialer = &dialer.allowing_read_only();
         let requested = wanted.max(PROBE_TIMEOUT);
@@ -89,8 +90,10 @@ fn survey_error(probes: &[Result<Connection>]) -> Error {
     Error::summary(message, causes)
 }
 
-/// Runs one request per server concurrently, and gives up on the slow ones soon after the first usable response. That
-/// response already proves a quorum, and the configuration may list only a part of the ensemble.
+/// Runs one request per server concurrently, and gives up on the slow requests soon after the first usable response.
+///
+/// This function does not insist on a majority. One usable response already proves that the ensemble has a quorum, and
+/// the configuration may list only some of the ensemble's servers.
 pub(crate) async fn gather<T>(
     requests: Vec<impl Future<Output = Result<T>>>,
     is_usable: impl Fn(&T) -> bool,

@@ -37,7 +37,8 @@ const CONCURRENT_WATCHES: usize = 64;
 pub(crate) struct Session {
     pub(crate) id: i64,
     pub(crate) acls: Acls<'static>,
-    /// The `digest` scheme accepts any password, so a wrong one shows only when a request is denied.
+    /// A probable cause to report if the server denies a request. The `digest` scheme accepts any password when
+    /// connecting, so a wrong password shows only in such a denial.
     password_hint: Option<&'static str>,
     pub(crate) clock: Clock,
     pub(crate) reconnector: Arc<Reconnector>,
@@ -106,7 +107,8 @@ impl Session {
         self.is_connected() && unused >= self.timeout().ttl() && self.timeout().leased(now).is_zero()
     }
 
-    /// Starts a lease and returns its TTL, if the last write is recent and the lease is long enough to be extended.
+    /// Starts a lease that relies on the session's last write, and returns its TTL. Returns `None` if that write is not
+    /// recent, or if the lease would be too short to extend.
     pub(crate) fn lease_without_write(&self) -> Option<Duration> {
         let mut timeout = self.timeout();
         let now = self.clock.now();
@@ -164,7 +166,8 @@ impl Session {
         response
     }
 
-    /// Retries a read while the session lives, until it has failed for the timeout of a request.
+    /// Runs `read`, and retries it after a transient error. Gives up when the session has ended, or when the read has
+    /// kept failing for as long as the timeout of a request.
     pub(crate) async fn retry_until_ended<T, F: Future<Output = Result<T>>>(&self, read: impl Fn() -> F) -> Result<T> {
         let mut first_failure = None;
         loop {
@@ -212,7 +215,8 @@ impl Session {
         Ok(listed.await?.unwrap_or_default())
     }
 
-    /// Lists a znode's children as of a time after this call began. This costs a write.
+    /// Lists a znode's children. The listing reflects every write that completed before this call began, which costs
+    /// one write.
     pub(crate) async fn list_latest(&self, path: &str) -> Result<Vec<String>> {
         let children = self.request(Retry::Yes, |connection| async move {
             let barrier = connection.barrier();

@@ -1,7 +1,8 @@
 //! Opens and closes the sessions of one client, and assigns each claim to one of them.
 //!
-//! Claims whose TTLs lead to the same session timeout share a session until its budget is full. They are lost together
-//! with it. In return a thousand locks need one connection; few servers would allow one for each.
+//! Claims whose TTLs lead to the same session timeout share a session, until the session's size budget is full. The
+//! drawback is that all these claims are lost if the session is lost. The benefit is that a thousand locks need only
+//! one connection. Few servers would allow a connection for each lock.
 use std::cmp::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -34,8 +35,10 @@ struct State {
     opening: Option<Opening>,
 }
 
-/// Resolves when another session is in the pool. Sessions are opened one at a time, since only the granted timeout
-/// shows which TTLs can share one. A dedicated task opens each, since the first caller may be cancelled.
+/// Resolves when the session that is being opened has been added to the pool.
+///
+/// Sessions are opened one at a time, since only the granted timeout shows which TTLs can share a session. A dedicated
+/// task opens each session, since the first caller may be cancelled.
 type Opening = Shared<BoxFuture<'static, Result<()>>>;
 
 #[derive(Debug)]
@@ -44,7 +47,8 @@ struct Entry {
     /// The timeout that the session was opened for.
     wanted: Duration,
     budget: Budget,
-    /// Whether only preflight checks and reads have needed the session. The next new session replaces it.
+    /// Whether the session has so far served only preflight checks and reads. Such a session is closed when the pool
+    /// opens another one.
     is_spare: bool,
 }
 
@@ -85,7 +89,8 @@ impl Entry {
 
 impl State {
     fn remove_if_idle(&mut self, session: &Arc<Session>) {
-        // The pool and the heartbeat hold two references. A third belongs to a caller that awaits a response.
+        // The pool and the heartbeat each hold one reference. Any further reference belongs to a caller that awaits a
+        // response, so the session is still in use.
         if session.is_idle() && Arc::strong_count(session) == 2 {
             self.entries.retain(|entry| !Arc::ptr_eq(&entry.session, session));
         }
@@ -169,8 +174,8 @@ impl SessionPool {
         }
     }
 
-    /// Keeps a session of the preflight checks if the pool is empty and would open the same one for `wanted`.
-    /// Otherwise closes it.
+    /// Adds a session from the preflight checks to the pool, or else closes it. The session is added only if the pool
+    /// is empty, and if a new session for the `wanted` timeout would be granted the same timeout as this one.
     pub(crate) async fn adopt_or_close(&self, session: Arc<Session>, wanted: Duration) {
         let granted = session.timeout().duration();
         if session.is_connected() && Some(granted) == self.negotiator.capped(wanted) {
@@ -205,7 +210,7 @@ impl SessionPool {
             close_spares.await;
             let session = sessions.connect(wanted).await;
             let mut state = lock(&sessions.state);
-            // `close` resets the whole state.
+            // Only `close` can have cleared `opening`, since it resets the whole state.
             let was_closed = state.opening.take().is_none();
             if was_closed {
                 return Err(Error::new(ErrorKind::Unavailable, "the backend was closed"));
@@ -216,7 +221,7 @@ impl SessionPool {
 
         let opening = task.map(|opened| {
             let opened = opened.unwrap_or_else(|stopped| Err(Error::new(ErrorKind::Unavailable, stopped.to_string())));
-            // Every call gets its session before it changes a lock.
+            // The failure had no effect, because every call gets its session before it changes a lock.
             opened.map_err(Error::without_effect)
         });
         state.opening.insert(opening.boxed().shared()).clone()

@@ -1,8 +1,10 @@
-//! Reconnects a session or fails it over, without letting a server shorten it below the leases that depend on it.
+//! Reconnects a session, to the same server or to another one. Ensures that the server does not shorten the session
+//! timeout below the remaining time of the session's leases.
 //!
 //! A server applies its own `maxSessionTimeout` when it receives a reconnect request, even if the response is lost. So
-//! the client first opens a throwaway session to learn what the server grants, and moves the real session only if that
-//! covers every lease. Otherwise it tries the other servers until the leases are close enough to expiry.
+//! the client first opens a throwaway session, the probe, to learn which timeout the server grants. It moves the real
+//! session only if that timeout covers every lease. Otherwise it tries the other servers, until the leases have so
+//! little time left that the shorter timeout covers them.
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -87,7 +89,8 @@ impl Reconnector {
             let session = connection.client.session().clone();
             drop(connection);
 
-            // The client tries for longer than the session timeout, which restarts when a new leader is elected.
+            // Keep trying for longer than the session timeout. The session may still be alive by then, because the
+            // election of a new leader restarts its timeout.
             let limit = self.timeout().duration() * 7 / 5;
             let expired = |_| Err(classify(SessionExpired));
             let resumed = timeout(limit, self.reconnect(&session)).await.unwrap_or_else(expired);
@@ -107,18 +110,19 @@ impl Reconnector {
 
     async fn reconnect(&self, session: &SessionInfo) -> Result<Connection> {
         let mut backoff = BACKOFF;
-        let mut is_first = true;
+        let mut is_first_attempt = true;
         loop {
-            if let Some(connection) = self.try_reconnect(session, is_first).await? {
+            if let Some(connection) = self.try_reconnect(session, is_first_attempt).await? {
                 return Ok(connection);
             }
             sleep(jitter(backoff.advance(), fastrand::f32())).await;
-            is_first = false;
+            is_first_attempt = false;
         }
     }
 
-    /// Returns `None` if a retry may succeed. An error ends the session.
-    async fn try_reconnect(&self, session: &SessionInfo, is_first: bool) -> Result<Option<Connection>> {
+    /// Makes one attempt to reconnect. Returns `None` if the attempt has failed but a retry may succeed. An error ends
+    /// the session.
+    async fn try_reconnect(&self, session: &SessionInfo, is_first_attempt: bool) -> Result<Option<Connection>> {
         let wanted = self.timeout().duration();
         let (dialer, probe) = match self.open_probe(wanted).await {
             Ok(opened) => opened,
@@ -130,8 +134,9 @@ impl Reconnector {
         };
         let route = probe.route.clone();
         let granted = probe.timeout().min(wanted);
-        if is_first {
-            // Not waiting saves a round trip, but needs a second connection, which `maxClientCnxns` may not allow.
+        if is_first_attempt {
+            // Do not wait for the probe to close, which saves a round trip. The client then briefly has two
+            // connections, which `maxClientCnxns` may not allow, so later attempts do wait.
             drop(probe);
         } else {
             probe.close().await;
@@ -157,7 +162,8 @@ impl Reconnector {
         Ok((self.dialer.clone(), probe))
     }
 
-    /// Moves the session to the server that has `granted` this timeout. Returns `None` if a retry may succeed.
+    /// Moves the session to the server on `route`, which has `granted` this timeout to the probe. Returns `None` if
+    /// that has failed but a retry may succeed.
     async fn resume(
         &self,
         dialer: &Dialer,
@@ -175,7 +181,8 @@ impl Reconnector {
             }
         };
 
-        // An early return must only disconnect. Closing the session would release its locks before their holders know.
+        // On an early return, this guard disconnects without closing the session. Closing the session would release its
+        // locks before their holders are notified.
         let keep_session = connection.disconnect_on_drop();
         let covers_leases = self.timeout().try_shorten(connection.timeout(), connection.requested_at);
         if !covers_leases {
@@ -187,7 +194,8 @@ impl Reconnector {
             return Err(Error::new(ErrorKind::Unavailable, message));
         }
 
-        // This server may lag behind the previous one, or follow a leader that has lost its quorum.
+        // This server may lag behind the previous one, or follow a leader that has lost its quorum. A successful write
+        // rules out both.
         if connection.response(connection.barrier()).await.is_err() {
             return Ok(None);
         }

@@ -1,7 +1,7 @@
-//! Bounds the paths of a session's ephemeral znodes.
+//! Limits the total size of the paths of a session's ephemeral znodes.
 //!
-//! The transaction that closes a session lists all these paths. If it exceeds `jute.maxbuffer`, followers reject it,
-//! and a server that has logged it cannot restart.
+//! The transaction that closes a session lists all these paths. If that transaction exceeds `jute.maxbuffer`, followers
+//! reject it, and a server that has written it to its log cannot restart.
 use std::collections::HashSet;
 use std::fmt;
 
@@ -9,10 +9,11 @@ use lock_core::{Error, ErrorKind, Result};
 
 const MIB: usize = 1024 * 1024;
 
-/// A quarter of the default `jute.maxbuffer`.
+/// The limit for one session, which is a quarter of the default `jute.maxbuffer`.
 const SESSION_BYTES: usize = MIB / 4;
 
-/// About half of the sessions that the default `maxClientCnxns` allows on one server.
+/// The limit for all sessions of one client. 32 sessions are about half of what the default `maxClientCnxns` allows on
+/// one server.
 const CLIENT_BYTES: usize = 32 * SESSION_BYTES;
 
 /// The claims that may have a znode in one session, by their paths without the sequence number.

@@ -5,13 +5,13 @@ use std::time::Duration;
 use lock_core::BootTime;
 use lock_core::internal::pop_front_if;
 
-/// The largest fraction of the session timeout that a lease may have. The client requests a timeout that exceeds the
-/// TTL by the same ratio, so that an extension after a third of the TTL can grant the whole TTL again.
+/// The TTL of a lease is at most this fraction of the session timeout. Conversely, the client requests a session
+/// timeout of 5/3 of the TTL. With that margin, an extension after a third of the TTL can grant the whole TTL again.
 const TTL_NUMERATOR: u32 = 3;
 const TTL_DENOMINATOR: u32 = 5;
 
-/// The shortest timeout that the client requests. Servers rarely allow less, and with less, a late extension would
-/// grant less than the minimum TTL.
+/// The shortest session timeout that the client requests. Servers rarely allow a shorter one. Also, with a shorter
+/// timeout, a late extension would grant less than the minimum TTL.
 const MIN_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The longest timeout that the protocol can express.
@@ -19,16 +19,21 @@ const MAX_TIMEOUT: Duration = Duration::from_millis(i32::MAX as u64);
 
 /// A session's timeout, and the earliest time from which the ensemble's leader may be counting it.
 ///
-/// The leader learns that a session is alive only through the client's server, and with a delay: a write postpones the
-/// session's expiry only once that server has responded to the leader's next ping. A second write, some time later,
-/// proves that it has. So the timeout counts from the latest write that was acknowledged at least a quarter of the
-/// timeout before another one was sent. The leader pings twice per tick, and no session is shorter than two ticks.
+/// The leader learns that a session is alive only through the client's server, and with a delay. A write postpones the
+/// session's expiry only once that server has responded to the leader's next ping. The client cannot see the ping, but
+/// a second write that succeeds long enough after the first proves that the server has responded to it. The second
+/// write is then said to confirm the first.
+///
+/// A quarter of the timeout is long enough, because the leader pings twice per tick, and no session is shorter than two
+/// ticks. So the timeout counts from the latest write that was acknowledged at least a quarter of the timeout before
+/// another write was sent.
 #[derive(Debug)]
 pub(crate) struct SessionTimeout {
     timeout: Duration,
-    /// When the timeout started. A new session needs no proof, since the leader itself creates it.
+    /// The time from which the timeout counts. For a new session this is the time of the connect, which needs no
+    /// confirmation, since the leader itself creates the session.
     since: BootTime,
-    /// The later writes, which no other write has confirmed yet. The oldest is first.
+    /// The writes after `since`, which no other write has confirmed yet. The oldest is first.
     writes: VecDeque<Write>,
     /// When the last lease that was granted on the session expires.
     leased_until: BootTime,
@@ -49,7 +54,8 @@ impl SessionTimeout {
         self.timeout
     }
 
-    /// Returns the TTL of a lease that starts at `sent`, and records it, so that no reconnect shortens it.
+    /// Returns the TTL of a lease that starts at `sent`. Also records the lease, so that no reconnect makes the session
+    /// expire before the lease does.
     pub(crate) fn lease(&mut self, sent: BootTime) -> Duration {
         let ttl = self.ttl_at(sent);
         self.leased_until = self.leased_until.max(sent + ttl);
@@ -66,7 +72,8 @@ impl SessionTimeout {
         self.leased_until.since(now)
     }
 
-    /// Lowers the timeout to at most `granted`, unless a lease would outlast a session that restarts with it at `now`.
+    /// Lowers the timeout to at most `granted`, and returns `true`. Returns `false`, with no effect, if a lease would
+    /// outlast a session that restarts at `now` with the `granted` timeout.
     pub(crate) fn try_shorten(&mut self, granted: Duration, now: BootTime) -> bool {
         let covers_leases = granted >= self.leased(now);
         if covers_leases {
@@ -105,7 +112,8 @@ impl SessionTimeout {
         while let Some(confirmed) = pop_front_if(&mut self.writes, is_confirmed) {
             self.since = self.since.max(confirmed.sent);
         }
-        // A sample of the writes is precise enough, and keeps the list short at any write rate.
+        // Keep at most one write per fiftieth of the timeout. That is precise enough, and keeps the list short at any
+        // write rate.
         if self.writes.back().is_none_or(|last| sent.since(last.sent) >= self.timeout / 50) {
             self.writes.push_back(Write { sent, acknowledged: now });
         }
@@ -116,8 +124,10 @@ impl SessionTimeout {
         self.timeout.saturating_sub(start.since(self.since)).min(self.ttl())
     }
 
-    /// Returns whether a lease with `remaining` time can be extended before it expires. That requires a write at least
-    /// a quarter of the timeout after an earlier one. This allows a third, to leave a margin.
+    /// Returns whether a lease with `remaining` time can be extended before it expires.
+    ///
+    /// An extension adds time only if it confirms an earlier write, so it has to be sent at least a quarter of the
+    /// timeout after that write. This method requires a third of the timeout, to leave a margin.
     pub(crate) fn can_be_extended(&self, now: BootTime, remaining: Duration) -> bool {
         let written = self.writes.front().map_or(now, |oldest| oldest.acknowledged);
         written + self.timeout / 3 <= now + remaining
@@ -128,9 +138,10 @@ impl SessionTimeout {
         self.since_last_write(now) < self.timeout / 10
     }
 
-    /// Returns whether the next lease needs a heartbeat now to get the whole TTL. Heartbeats are more frequent before
-    /// a handoff, in which a waiter acquires without a write, and while a holder needs the whole TTL to survive an
-    /// outage.
+    /// Returns whether a heartbeat has to be sent now, so that the next lease gets the whole TTL.
+    ///
+    /// Heartbeats are more frequent in two cases. One is before a handoff, in which a waiter acquires the lock without
+    /// a write. The other is while a lock is held, since its holder needs the whole TTL to survive an outage.
     pub(crate) fn is_due(&self, now: BootTime, expects_handoff: bool) -> bool {
         let is_urgent = expects_handoff || !self.leased(now).is_zero();
         let interval = if is_urgent { self.timeout / 20 } else { self.timeout / 5 };
@@ -163,10 +174,10 @@ mod tests {
     #[test]
     fn the_timeout_counts_from_a_write_that_a_later_one_confirms() {
         let mut timeout = timeout();
-        // At first, it counts from the session's creation.
+        // At first, the timeout counts from the session's creation.
         assert_eq!(ttl_after_write(&mut timeout, at(1), at(1)), Duration::from_secs(30));
         assert_eq!(ttl_after_write(&mut timeout, at(23), at(23)), Duration::from_secs(28));
-        // The previous write is too recent to count, so it counts from the one at 1 s.
+        // The write at 23 s is too recent to be confirmed, so the timeout counts from the write at 1 s.
         assert_eq!(ttl_after_write(&mut timeout, at(30), at(30)), Duration::from_secs(21));
         assert_eq!(ttl_after_write(&mut timeout, at(36), at(36)), Duration::from_secs(30));
     }
@@ -190,9 +201,9 @@ mod tests {
                 let remaining = ttl_after_write(&mut timeout, now, now);
                 let late = now + remaining.saturating_sub(Duration::from_secs(4));
                 let can_be_extended = timeout.can_be_extended(now, remaining);
-                let gains =
+                let adds_time =
                     late + ttl_after_write(&mut timeout, late, late) > now + remaining + Duration::from_secs(10);
-                assert_eq!(can_be_extended, gains, "{remaining:?} remaining after {idle} s and {delay} s");
+                assert_eq!(can_be_extended, adds_time, "{remaining:?} remaining after {idle} s and {delay} s");
             }
         }
     }
