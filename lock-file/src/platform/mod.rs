@@ -8,6 +8,8 @@
 #[cfg_attr(not(any(target_os = "macos", fencelock_portable)), path = "linux_files.rs")]
 mod files;
 mod fsync;
+#[cfg(not(target_os = "macos"))]
+mod linux_network_file_system_check;
 #[cfg_attr(target_os = "macos", path = "macos_system_info.rs")]
 #[cfg_attr(not(target_os = "macos"), path = "linux_system_info.rs")]
 mod system;
