@@ -72,7 +72,8 @@ impl Backend for FileBackend {
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
         if claim.unsure || call_order::is_busy(claim.owner) {
-            // Mark the claim before waiting for an earlier call, so that it cleans up even if this future is dropped.
+            // An earlier call of this claim may still be running. Mark the claim as released before waiting for that
+            // call. The call then undoes its own effects, even if this future is dropped.
             call_order::mark_released(claim.owner);
         }
         let permit = CallPermit::acquire(claim.owner).await;
@@ -92,13 +93,15 @@ impl Backend for FileBackend {
 
     async fn watch(&self, claim: &Claim, what: Watching) {
         if self.watcher.wait(claim, what).await.is_err() {
-            // The caller's next request reports the error. Returning here would make it retry in a busy loop.
+            // Never return after an error, because the caller would retry in a busy loop. The caller's next request
+            // reports the error.
             pending().await
         }
     }
 
     async fn watch_holder(&self, name: &LockName, last_holder: Option<&Holder>) {
         if self.watcher.wait_for_other_holder(name, last_holder).await.is_err() {
+            // As in `watch`, returning after an error would cause a busy loop.
             pending().await
         }
     }

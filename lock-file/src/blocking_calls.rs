@@ -21,8 +21,8 @@ use crate::storage::temporaries::Temporaries;
 /// The seconds between two sweeps for files that killed processes have left behind.
 const SWEEP_INTERVAL_SECS: u64 = 15 * 60;
 
-/// A process runs its first sweep only after releasing one in this many tokens. Otherwise every short-lived process
-/// would sweep.
+/// A process runs its first sweep only when it releases a token whose remainder modulo this number is 1, or a claim
+/// that has no token. Otherwise every short-lived process would sweep.
 const TOKENS_PER_FIRST_SWEEP: u64 = 16;
 
 /// The value of [`Locks::swept_at`] before the first sweep.
@@ -32,7 +32,8 @@ const NEVER_SWEPT: u64 = 0;
 #[derive(Debug)]
 pub(crate) struct Locks {
     pub(crate) config: FileConfig,
-    /// Writes do not rely on this check. It keeps reads from reporting the locks of another layout as free.
+    /// Whether the root directory has passed `layout::check`. Without that check, a read could report a lock as free
+    /// although a client with the other layout holds it. Writes do not rely on the check.
     is_layout_checked: AtomicBool,
     /// The time of the last sweep, in seconds since boot.
     swept_at: AtomicU64,
@@ -43,7 +44,8 @@ impl Locks {
         Self { config, is_layout_checked: AtomicBool::new(false), swept_at: AtomicU64::new(NEVER_SWEPT) }
     }
 
-    /// Runs `calls` once the layout is checked, and adds a remedy to a permission error.
+    /// Checks the directory's layout on first use, and then runs `calls`. Adds a remedy to any permission error that
+    /// they return.
     pub(crate) fn run<T>(&self, calls: impl FnOnce(&Self) -> Result<T>) -> Result<T> {
         if !self.is_layout_checked.load(Ordering::Relaxed) {
             layout::check(self.config.directory())?;
@@ -56,6 +58,7 @@ impl Locks {
         let root = Root::open_or_create(&self.config)?;
         let directory = LockDirectory::open_or_create(&root, &claim.name)?;
         let result = with_request(claim, |request| run_steps(protocol::acquire(&directory, request)));
+        // After an `Unavailable` error, the claim may hold the lock, so its deadline has to stay published.
         let may_hold = match &result {
             Ok(attempt) => matches!(attempt, Attempt::Granted(_)),
             Err(error) => error.kind() == ErrorKind::Unavailable,
@@ -78,9 +81,11 @@ impl Locks {
         })?;
         // Remove the deadline even if the record no longer exists.
         life_file::remove_deadline(Subject::Grant(claim.owner).within(self.config.directory()));
-        // A sweep delays no waiter at this point. Its failure, as on a full disk, does not affect this lock.
-        let _ = self.sweep(claim.token);
-        // A cancelled extension may have noticed the release, and ended the grant first.
+        // Sweep only now that the lock is released, so that no waiter is delayed. A failed sweep, for example on a full
+        // disk, does not affect this lock, so its error is ignored.
+        let _ = self.sweep_if_due(claim.token);
+        // An extension whose future was dropped may have noticed this release, and ended the grant on its behalf. That
+        // counts as a successful release.
         let was_ended_earlier = call_order::take_grant_ended(claim.owner);
         Ok(if was_ended_earlier { Release::Released } else { released })
     }
@@ -105,11 +110,12 @@ impl Locks {
         }
     }
 
-    fn sweep(&self, released: Option<FencingToken>) -> Result<()> {
+    /// Removes the files that killed processes have left behind, if a sweep is due.
+    fn sweep_if_due(&self, released_token: Option<FencingToken>) -> Result<()> {
         let now = Clock::system().now().since_boot().as_secs().max(NEVER_SWEPT + 1);
         let last = self.swept_at.load(Ordering::Relaxed);
         let is_due = if last == NEVER_SWEPT {
-            released.is_none_or(|token| token.as_u64() % TOKENS_PER_FIRST_SWEEP == 1)
+            released_token.is_none_or(|token| token.as_u64() % TOKENS_PER_FIRST_SWEEP == 1)
         } else {
             now - last > SWEEP_INTERVAL_SECS
         };
@@ -136,7 +142,8 @@ fn with_request<T>(claim: &Claim, call: impl FnOnce(&Request<'_>) -> Result<T>) 
     })
 }
 
-/// Runs protocol steps on a real directory. They block instead of yielding, so one poll completes them.
+/// Runs protocol steps on a real directory. There the steps block instead of yielding, so a single poll completes the
+/// future.
 pub(crate) fn run_steps<T>(steps: impl Future<Output = T>) -> T {
     match pin!(steps).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => output,
@@ -168,17 +175,17 @@ mod tests {
         let here = ClockId::here().unwrap();
         let earlier = ClockId { boot: "earlier".to_owned(), ..here.clone() };
         let elsewhere = ClockId { host: "elsewhere".to_owned(), ..earlier.clone() };
-        let synced = |clock_id| {
+        let write_synced_record = |clock_id| {
             let synced = Record::free(&first.name, Generation(1), Generation(2), clock_id);
             fs::write(directory.path().join("a/.synced"), synced.to_text()).unwrap();
         };
-        synced(here);
+        write_synced_record(here);
         assert_eq!(locks.acquire(&claim()).unwrap_err().kind(), ErrorKind::Denied);
-        // A host that is known only by another name counts as this one on a local file system.
-        synced(&elsewhere);
+        // On a local file system, a different host name counts as this machine under an earlier name.
+        write_synced_record(&elsewhere);
         let is_local = Root::open(&locks.config).unwrap().unwrap().file_system.is_local;
         assert_eq!(locks.inspect(&first.name).unwrap().is_none(), is_local);
-        synced(&earlier);
+        write_synced_record(&earlier);
         // A record in a newer format is not torn, and may be held.
         fs::write(directory.path().join("a/0000000000000002"), "lock-file 2\n").unwrap();
         assert_eq!(locks.acquire(&claim()).unwrap_err().kind(), ErrorKind::Denied);

@@ -9,15 +9,16 @@ use lock_core::internal::{PerProcess, lock, pop_front_if};
 use lock_core::{BootTime, Clock, OwnerId};
 use tokio::sync::OwnedMutexGuard;
 
-/// How long a release is remembered: longer than any call can take.
+/// How long a release is remembered. This is long enough to outlast any call that was running at the release.
 const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
 
 /// The state of this process's claims, across all backends and runtimes.
 ///
-/// A call continues after its future is dropped. So the claim's next call has to wait for it, and it has to be able to
-/// check whether its claim has since been released.
+/// A call continues after its future is dropped. So the claim's next call has to wait for the abandoned call. And the
+/// abandoned call has to be able to check whether its claim was released in the meantime.
 #[derive(Debug, Default)]
 struct Claims {
+    /// One mutex for each claim that has a running or waiting call. The running call holds it.
     queues: HashMap<OwnerId, Arc<tokio::sync::Mutex<()>>>,
     /// The claims that were released while an earlier call may still have been running.
     released: HashMap<OwnerId, Tombstone>,
@@ -27,7 +28,7 @@ struct Claims {
 
 #[derive(Debug)]
 struct Tombstone {
-    /// Whether an earlier call has ended the grant, so that the release finds nothing to end.
+    /// Whether an earlier call has already ended the grant. The release then finds no grant, but still reports success.
     has_grant_ended: bool,
 }
 
@@ -98,7 +99,8 @@ pub(crate) fn is_released(owner: OwnerId) -> bool {
     claims().released.contains_key(&owner)
 }
 
-/// Remembers that a call of this claim has ended its grant, for the release that is still to come.
+/// Remembers that a call of this claim has ended the claim's grant. The pending release reads this with
+/// `take_grant_ended`.
 pub(crate) fn set_grant_ended(owner: OwnerId) {
     if let Some(tombstone) = claims().released.get_mut(&owner) {
         tombstone.has_grant_ended = true;

@@ -23,10 +23,11 @@ pub struct FileConfig {
 impl FileConfig {
     /// Creates a configuration that stores locks in `directory`, which must be an absolute path. URL: `file:/path`.
     ///
-    /// Unless it is [shared](Self::with_shared), a missing directory is created with mode 0700 by the first acquire or
-    /// preflight check.
+    /// If the directory is missing, the first acquire or preflight check creates it with mode 0700. A
+    /// [shared](Self::with_shared) directory is never created.
     pub fn new(directory: impl AsRef<Path>) -> Self {
-        // This removes a trailing slash, with which `open` would follow a symbolic link.
+        // Rebuilding the path removes a trailing slash. With that slash, `open` would follow a symbolic link despite
+        // `O_NOFOLLOW`.
         let directory = directory.as_ref().components().collect();
         Self { directory, shared: false, in_place: false, clock: Clock::system() }
     }
@@ -37,8 +38,9 @@ impl FileConfig {
     /// user who can write to it. A shared directory must already exist, because its permissions determine who those
     /// users are.
     ///
-    /// The default is `false`, which rejects such a directory: any of its users can hold any lock indefinitely, and the
-    /// user who created a lock's subdirectory can break that lock. On macOS, all operations fail if this is `true`.
+    /// The default is `false`, which rejects a directory that others can write to. In such a directory, any user can
+    /// hold any lock indefinitely, and the user who created a lock's subdirectory can break that lock. On macOS, all
+    /// operations fail if this is `true`.
     #[must_use]
     pub fn with_shared(mut self, shared: bool) -> Self {
         self.shared = shared;
@@ -48,8 +50,9 @@ impl FileConfig {
     /// Sets whether system calls run on the calling thread instead of tokio's blocking thread pool. The default is
     /// `false`.
     ///
-    /// This avoids a thread handoff, which takes longer than the calls themselves, but a slow disk then blocks the
-    /// calling thread. Enable it only in a program that has no other work to do and no other locks to extend.
+    /// Running them on the calling thread avoids a thread handoff, which takes longer than the calls themselves. But a
+    /// slow disk then blocks the calling thread. Enable this option only in a program that has no other work to do and
+    /// no other locks to extend.
     #[must_use]
     pub fn with_calls_in_place(mut self, in_place: bool) -> Self {
         self.in_place = in_place;
@@ -58,7 +61,7 @@ impl FileConfig {
 
     /// Sets the clock that measures leases. All clients of a directory must use the same clock.
     ///
-    /// The default is the host's boot-time clock, which cannot be set.
+    /// The default is the host's boot-time clock, which is unaffected by changes to the system time.
     #[must_use]
     pub fn with_clock(mut self, clock: Clock) -> Self {
         self.clock = clock;

@@ -25,7 +25,7 @@ pub(crate) fn io_error(action: &str, path: &Path, errno: impl Into<io::Error>) -
             "; the path is a symbolic link or a file, or one of its parents is not a directory; use a directory",
         ),
         Errno::ENAMETOOLONG => (ErrorKind::InvalidConfig, "; use a shorter path"),
-        // Not `Unavailable`, because retrying does not free any space.
+        // The kind is not `Unavailable`, because retrying does not free any space.
         Errno::ENOSPC | Errno::EDQUOT => (ErrorKind::Denied, "; free up disk space or quota"),
         Errno::EFBIG => (ErrorKind::Denied, "; raise the file size limit (ulimit -f)"),
         Errno::EMFILE | Errno::ENFILE => (ErrorKind::Unavailable, "; raise the open file limit"),
@@ -44,8 +44,10 @@ pub(crate) fn with_permission_advice(config: &FileConfig, error: Error) -> Error
     let remedy = if config.is_shared() {
         let path = config.directory();
         let current_mode = stat(path).map_or(0, |found| found.st_mode & SHARED_MODE_BITS);
-        let mode = if current_mode & WRITABLE_BY_OTHERS == 0 { 0o1777 } else { current_mode };
-        // The command skips symbolic links: any user of the directory can create one to another user's file.
+        let is_writable_by_others = current_mode & WRITABLE_BY_OTHERS != 0;
+        let mode = if is_writable_by_others { current_mode } else { 0o1777 };
+        // The suggested command skips symbolic links. Any user of the directory can create a link to another user's
+        // file, and `chmod` would follow it.
         format!(
             "all users of a shared directory need write access to its subdirectories and read access to its files; to \
              fix the permissions, run once as its owner: \
@@ -63,8 +65,8 @@ fn quoted(path: &Path) -> String {
     format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
 }
 
-/// Returns the remedy for a directory with the wrong permissions. It suggests changing only the default lock directory,
-/// because the system may rely on the permissions of any other.
+/// Returns the remedy for a directory with the wrong permissions. The remedy suggests changing them only if the
+/// directory is the default lock directory. The system may rely on the permissions of any other directory.
 pub(crate) fn directory_advice(config: &FileConfig) -> String {
     if config.is_shared() {
         return "create and use a dedicated lock directory: install -d -m 1777 /var/lib/locks".to_owned();

@@ -20,8 +20,8 @@ impl Executor {
         Self { locks: Arc::new(locks), in_flight: Arc::default() }
     }
 
-    /// Runs `calls` on a thread that may block. Once started, they continue even if this future is dropped, and hold
-    /// `permit` until they finish.
+    /// Runs `calls` on a thread that may block. Once started, the calls continue even if this future is dropped, and
+    /// hold `permit` until they finish.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         permit: Option<CallPermit>,
@@ -30,14 +30,14 @@ impl Executor {
         let locks = Arc::clone(&self.locks);
         let in_flight = Arc::clone(&self.in_flight).read_owned().await;
         let in_place = locks.config.calls_in_place();
-        let calls = move || {
+        let guarded_calls = move || {
             let _until_done = (in_flight, permit);
             locks.run(calls)
         };
         if in_place {
-            return calls();
+            return guarded_calls();
         }
-        let running = spawn_blocking(calls);
+        let running = spawn_blocking(guarded_calls);
         running.await.unwrap_or_else(|join_error| {
             let (kind, reason) = if join_error.is_panic() {
                 (ErrorKind::Unexpected, "the file operation panicked")
@@ -48,7 +48,7 @@ impl Executor {
         })
     }
 
-    /// Waits for the calls that have started.
+    /// Waits until all calls that have started have finished.
     pub(crate) async fn drain(&self) {
         drop(self.in_flight.write().await);
     }

@@ -10,7 +10,7 @@ use crate::storage::directory_name::{DirectoryKind, directory_name};
 use crate::storage::lock_directory::LockDirectory;
 use crate::storage::root::Root;
 
-/// The number of locks in one page of a listing. Each costs a few system calls.
+/// The number of locks in one page of a listing. Each lock costs a few system calls.
 const PAGE_SIZE: usize = 256;
 
 /// The read-only operations.
@@ -31,7 +31,8 @@ impl Locks {
         for directory in root.directories()? {
             match directory {
                 DirectoryKind::Lock(name) if is_wanted(&name) => names.push(name),
-                // The lock's name is only in its records, so they have to be read now.
+                // The directory's name is a hash. Read the records now, since only they contain the lock's name, which
+                // is needed for filtering and sorting.
                 DirectoryKind::Hashed(directory) => {
                     if let Some(holder) = listed_holder(&root, directory, None)
                         && is_wanted(&holder.name)
@@ -68,7 +69,10 @@ impl Locks {
     }
 }
 
-/// Returns a lock's holder for a listing. An error becomes an unknown holder, so that it does not hide the other locks.
+/// Returns a lock's holder for a listing.
+///
+/// An error is reported as an unknown holder, so that one unreadable lock does not fail the whole listing. Without a
+/// `name` to report it under, the unreadable lock is omitted.
 fn listed_holder(root: &Root<'_>, directory: String, name: Option<&LockName>) -> Option<Holder> {
     let result = match LockDirectory::open(root, directory) {
         Ok(Some(directory)) => first_holder(&directory, name),
@@ -92,8 +96,10 @@ fn holders(directory: &LockDirectory<'_>, name: Option<&LockName>, limit: usize)
     let holder = match snapshot.state(here) {
         LockState::Shared(group, _) => {
             let readers = run_steps(live_entries::holders(directory, group, limit, snapshot.now, here))?;
-            let holders =
-                readers.iter().filter_map(|reader| reader.record.holder(Some(reader.deadline.since(snapshot.now))));
+            let holders = readers.iter().filter_map(|reader| {
+                let remaining = reader.deadline.since(snapshot.now);
+                reader.record.holder(Some(remaining))
+            });
             return Ok(holders.map(|holder| holder.with_mode(Mode::Shared)).collect());
         }
         LockState::Free(_) => None,

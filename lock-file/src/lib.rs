@@ -18,8 +18,8 @@
 //! # }
 //! ```
 //!
-//! The methods of [`FileConfig`] name the URL options that they correspond to. The rest of this page is
-//! `docs/file.md` of the fencelock manual, whose other pages are in the repository.
+//! Each method of [`FileConfig`] documents its URL option, if it has one. The rest of this page is a copy of
+//! `docs/file.md` from the fencelock manual. The manual's other pages are in the repository.
 //!
 //! <style>
 //! .docblock a[href*=".md"] { pointer-events: none; color: inherit; }

@@ -28,13 +28,14 @@ pub(crate) fn preflight(config: &FileConfig) -> Vec<Finding> {
         Ok(()) => Finding::good("writing", "files can be created, hard-linked and locked"),
         Err(error) => Finding::refused("writing", with_permission_advice(config, error), ""),
     });
-    findings.push(file_system(&root));
+    findings.push(check_persistence(&root));
     findings.push(Watcher::preflight());
     findings.extend(platform::findings());
     findings
 }
 
-fn file_system(root: &Root<'_>) -> Finding {
+/// Warns if a reboot or a cleanup job may delete the directory, which would reset the fencing tokens.
+fn check_persistence(root: &Root<'_>) -> Finding {
     let is_volatile = root.file_system.is_volatile;
     let warning = match cleaned_ancestor(root.path()) {
         Some(ancestor) => Finding::warning(
@@ -59,6 +60,7 @@ fn file_system(root: &Root<'_>) -> Finding {
     }
 }
 
+/// Returns the entry of `CLEANED_DIRECTORIES` that contains `directory`, after resolving symbolic links.
 fn cleaned_ancestor(directory: &Path) -> Option<&'static str> {
     let directory = directory.canonicalize().ok()?;
     let is_ancestor = |path: &str| Path::new(path).canonicalize().is_ok_and(|real| directory.starts_with(real));
@@ -68,7 +70,7 @@ fn cleaned_ancestor(directory: &Path) -> Option<&'static str> {
 fn check_file_operations(root: &Root<'_>) -> Result<()> {
     let temporaries = Temporaries::open(root)?;
     temporaries.check_hard_links()?;
-    // Some sandboxed kernels lack the file locks that store deadlines.
+    // Publish a trial deadline. Deadlines are stored as file locks, which some sandboxed kernels do not support.
     let subject = Subject::Grant(OwnerId::random()).within(root.path());
     life_file::publish_deadline(&temporaries, subject, root.clock().now())?;
     life_file::remove_deadline(subject);

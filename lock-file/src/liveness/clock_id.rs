@@ -13,7 +13,7 @@ const INITIAL_TIME_NAMESPACE: u64 = 0xEFFF_FFFA;
 /// Identifies the clock that a record's deadline refers to. Times on different clocks are not directly comparable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClockId {
-    /// The machine: its machine-id, or its name if it has none.
+    /// The machine: its machine-id, or its host name if it has no machine-id.
     pub(crate) host: String,
     /// The kernel's random boot ID.
     pub(crate) boot: String,
@@ -34,8 +34,9 @@ impl ClockId {
 
     /// Returns whether this clock is from an earlier boot of the machine that `here` is on.
     ///
-    /// A container without a machine-id has only its host name, which changes when it is recreated. So a different host
-    /// name is ignored on a file system that only one machine can mount.
+    /// A container without a machine-id has only its host name, which changes when it is recreated. So if either side
+    /// lacks a machine-id, a different host still counts as this machine, provided that `is_local` is set. `is_local`
+    /// means that only one machine can mount the file system.
     pub(crate) fn is_earlier_boot_of(&self, here: &Self, is_local: bool) -> bool {
         let is_machine_id = |host: &str| host.len() == 32 && host.bytes().all(|byte| byte.is_ascii_hexdigit());
         let has_machine_ids = is_machine_id(&self.host) && is_machine_id(&here.host);
@@ -52,10 +53,10 @@ impl ClockId {
         let boot = boot_id().map_err(|error| {
             Error::new(ErrorKind::Unavailable, format!("cannot read the boot ID from {error}")).with_source(error)
         })?;
-        let name = || gethostname().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let host_name = || gethostname().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         let machine_id = fs::read_to_string("/etc/machine-id").map(|id| id.trim().to_owned()).unwrap_or_default();
         Ok(Self {
-            host: if machine_id.is_empty() { name() } else { machine_id },
+            host: if machine_id.is_empty() { host_name() } else { machine_id },
             boot: boot.trim().to_owned(),
             time_namespace: fs::metadata("/proc/self/ns/time").map_or(0, |namespace| namespace.ino()),
         })

@@ -50,15 +50,16 @@ pub(crate) struct LifeSlot {
     pub(crate) slot: u32,
 }
 
-/// What a slot keeps alive. A writer has both while it acquires the lock.
+/// What a slot's deadline applies to. A waiting writer has both an intent and a grant while it acquires the lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Subject {
     Grant(OwnerId),
-    /// A waiting writer's claim to go before new readers.
+    /// A waiting writer's intent, which blocks new readers.
     Intent(OwnerId),
 }
 
-/// A subject in one directory of locks. In a migration, one owner can have grants in two.
+/// Identifies a subject within one directory of locks. The directory is part of the key because, during a migration,
+/// one owner can have grants in two directories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct LifeKey {
     directory_hash: u64,
@@ -76,7 +77,8 @@ struct LifeFile {
     deadlines: Deadlines,
     path: PathBuf,
     name: String,
-    /// The directory of locks. systemd-tmpfiles does not clean a directory while a process has a BSD lock on it.
+    /// The directory of locks. It is kept open with a shared `flock`, because systemd-tmpfiles does not clean a
+    /// directory while a process has such a lock on it.
     root: File,
     is_root_locked: bool,
     next_slot: u32,
@@ -85,8 +87,8 @@ struct LifeFile {
 
 /// The life files of this process: one in each directory of locks.
 static LIFE_FILES: PerProcess<Mutex<Vec<LifeFile>>> = PerProcess::new(|inherited| {
-    // A fork closes its copies of its parent's files. If the list is in use, they stay open, and the grants of a parent
-    // that crashes last until their deadlines.
+    // A forked child closes its copies of the parent's life files. It cannot do so if the mutex was locked at the time
+    // of the fork. The copies then stay open, so if the parent crashes, its grants last until their deadlines.
     if let Some(Ok(mut files)) = inherited.map(Mutex::try_lock) {
         files.clear();
     }
@@ -106,21 +108,24 @@ pub(crate) fn publish_deadline(directory: &impl LifeDirectory, key: LifeKey, dea
     file.set_deadline(key, slot, deadline)?;
     let name = file.name.clone();
 
-    // An earlier attempt may have used another file, in which `extend_deadline` must not find the key.
+    // An earlier attempt may have published this key in another life file. Remove it there, so that `extend_deadline`
+    // finds only the new slot.
     for other in files.iter_mut().filter(|other| other.name != name) {
         other.remove_deadline(key);
     }
     Ok(LifeSlot { file: name, slot })
 }
 
-/// Returns a life file in `directory`, and a vacant slot in it. Adds a new file to `files` if none has room.
+/// Returns a life file in `directory`, and a vacant slot in it. If no existing file has room, creates one and adds it
+/// to `files`.
 fn find_or_create_slot<'a>(
     files: &'a mut Vec<LifeFile>,
     directory: &impl LifeDirectory,
 ) -> Result<(&'a mut LifeFile, u32)> {
     for (index, file) in files.iter().enumerate() {
         let Some(slot) = file.deadlines.vacant_slot(file.next_slot) else { continue };
-        // The file may belong to another directory, or to one that has since been removed or replaced.
+        // Check that the file is in `directory`. It may belong to another directory of locks, or to one that has since
+        // been removed or replaced.
         if slot < SLOTS && directory.is_same_file(&file.name, &file.deadlines.file) {
             return Ok((&mut files[index], slot));
         }
@@ -155,8 +160,10 @@ pub(crate) fn remove_deadline(key: LifeKey) -> bool {
 /// Returns duplicates of the file descriptors that tie this process's locks to its lifetime.
 ///
 /// When a holder exits without releasing a lock, the lock stays held until every copy of these descriptors is closed or
-/// the lease expires. Pass them to a process that works under the locks but was started before they were acquired.
-/// Child processes that are started afterwards inherit them.
+/// the lease expires.
+///
+/// A child process that is started after the locks were acquired inherits the descriptors. If a process works under the
+/// locks but was started earlier, pass the descriptors to it.
 ///
 /// # Errors
 ///
@@ -182,7 +189,8 @@ impl LifeFile {
 
     fn set_deadline(&mut self, key: LifeKey, slot: u32, deadline: BootTime) -> Result<()> {
         if !self.is_root_locked {
-            // This fails while a cleaner is in the directory, which must not block a grant. The next call retries.
+            // Locking fails while a cleaner such as systemd-tmpfiles has locked the directory. That must not block a
+            // grant, so continue, and try again on the next call.
             self.is_root_locked = self.root.try_lock_shared().is_ok();
         }
 
@@ -216,13 +224,14 @@ impl LifeSlot {
     }
 }
 
-/// Rounds up, so that other clients may overestimate a grant's duration, but never underestimate it.
+/// Converts a deadline to milliseconds since boot. It rounds up, so that other clients may overestimate a grant's
+/// duration, but never underestimate it.
 fn to_millis(deadline: BootTime) -> i64 {
     let millis = deadline.since_boot().as_nanos().div_ceil(1_000_000);
     i64::try_from(millis).unwrap_or(i64::MAX).min(LAST_MILLISECOND)
 }
 
-/// The form that is used in a record.
+/// Formats the slot as the value of a record's `life` line.
 impl fmt::Display for LifeSlot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.file, self.slot)
@@ -272,7 +281,7 @@ mod tests {
         let first = publish_deadline(&temporaries, one, at(5000)).unwrap();
         let second = publish_deadline(&temporaries, other, at(1)).unwrap();
         assert_eq!((deadline(&first), deadline(&second)), (Some(at(5000)), Some(at(1))));
-        // On Linux, 5001 locks the byte next to that of 5000.
+        // On Linux, the deadlines 5000 and 5001 are stored as locks on adjacent bytes.
         for later in [5000, 5001, 9000] {
             assert!(extend_deadline(one, at(later)).unwrap());
             assert_eq!(deadline(&first), Some(at(later)));
@@ -313,6 +322,7 @@ mod tests {
         for millis in 1..10_000 {
             let subject = Subject::Grant(OwnerId::random()).within(directory.path());
             let life = publish_deadline(&temporaries, subject, at(millis)).unwrap();
+            // Every fourth grant stays.
             let has_ended = if millis % 4 == 0 { false } else { remove_deadline(subject) };
             let expected = if has_ended { None } else { Some(at(millis)) };
             grants.push((life, expected));

@@ -1,8 +1,12 @@
 //! Files on Linux.
 //!
-//! A life file is a FIFO to which nothing is written: its readers are notified when its last writer has closed it. Each
-//! grant has a lock on one byte, whose offset encodes the slot and the deadline. So an extension needs no disk space
-//! and is atomic, and the kernel removes the locks when the last process closes the file.
+//! A life file shows that a holder's process is alive, and stores the deadlines of its grants. On Linux it is a FIFO to
+//! which nothing is written. The holder keeps the FIFO open for writing, and the kernel notifies the FIFO's readers
+//! when the last writer closes it.
+//!
+//! Each grant has a file lock on one byte of the FIFO. The offset of that byte encodes the grant's slot and its
+//! deadline. So an extension is atomic and needs no disk space. The kernel removes the file locks when the last process
+//! closes the file.
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::AsFd;
@@ -37,11 +41,12 @@ pub(crate) fn findings() -> Vec<Finding> {
 /// Creates a file that [is in use](is_in_use) until all copies of the returned descriptor are closed.
 pub(crate) fn create_in_use(directory: impl AsFd, name: &str, flags: OFlag, mode: Mode) -> io::Result<File> {
     mkfifoat(&directory, name, mode)?;
-    // Opening it only for writing would wait for a reader.
+    // Use `O_RDWR`, because opening a FIFO only for writing would wait for a reader.
     Ok(openat(directory, name, flags | OFlag::O_RDWR | OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW, Mode::empty())?.into())
 }
 
-/// Returns whether the descriptor of the file's creator is still open. `file` must be non-blocking and read-only.
+/// Returns whether any copy of the descriptor from `create_in_use` is still open. `file` must be non-blocking and
+/// read-only.
 pub(crate) fn is_in_use(mut file: &File) -> bool {
     // Reading an empty FIFO would block while it has a writer, and returns end of file otherwise.
     file.read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
@@ -50,7 +55,8 @@ pub(crate) fn is_in_use(mut file: &File) -> bool {
 /// Returns the deadline in `slot` of a life file, or `None` if the grant has ended or its processes have exited.
 pub(crate) fn read_deadline(file: &File, slot: u32) -> io::Result<Option<i64>> {
     let first = i64::from(slot) * BYTES_PER_SLOT;
-    // In a shared directory, other users can set read locks. A query for a read lock ignores those.
+    // In a shared directory, other users can set read locks. Asking what conflicts with a read lock finds only write
+    // locks, and so ignores them.
     let mut found = range(libc::F_RDLCK, first, BYTES_PER_SLOT);
     fcntl(file, FcntlArg::F_OFD_GETLK(&mut found))?;
     if c_int::from(found.l_type) == libc::F_UNLCK {
@@ -59,7 +65,7 @@ pub(crate) fn read_deadline(file: &File, slot: u32) -> io::Result<Option<i64>> {
     Ok(Some(found.l_start - first))
 }
 
-/// A life file, as its creator writes it.
+/// The write access to a life file, with which the file's creator publishes deadlines.
 #[derive(Debug)]
 pub(crate) struct Deadlines {
     pub(crate) file: File,
@@ -70,12 +76,13 @@ impl Deadlines {
         Self { file }
     }
 
-    /// Returns the lowest slot from `first` on that has room for a grant.
+    /// Returns the lowest vacant slot that is not below `first`.
     pub(crate) fn vacant_slot(&self, first: u32) -> Option<u32> {
         Some(first)
     }
 
-    /// Publishes a deadline. Until the slot's previous one is removed, other clients may read either.
+    /// Publishes a deadline. Until the slot's previous deadline is removed, other clients may read the old or the new
+    /// one.
     pub(crate) fn add(&mut self, deadline: SlotDeadline) -> io::Result<()> {
         self.set(libc::F_WRLCK, deadline)
     }

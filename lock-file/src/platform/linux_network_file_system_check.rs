@@ -3,11 +3,13 @@ use nix::sys::statfs::{self as fs, FsType};
 
 use super::types::FileSystem;
 
-/// File systems that are shared between hosts or do not store regular files. FUSE can be either. Hosts have different
-/// boot-time clocks, and most network file systems give weaker guarantees for links and renames.
+/// File systems that are shared between hosts or do not store regular files. A FUSE file system can be of either kind.
 ///
-/// A type that is missing here is accepted, because an allowlist would refuse every new type. The overlay file systems
-/// of containers are safe: only one host writes their upper layer.
+/// Locks cannot be shared between hosts, because each host has its own boot-time clock, and because most network file
+/// systems give weaker guarantees for links and renames.
+///
+/// A type that is not in this list is accepted, because an allowlist would refuse every new type. The overlay file
+/// systems of containers are safe: only one host writes their upper layer.
 const UNSUPPORTED: &[(FsType, &str)] = &[
     (fs::AFS_SUPER_MAGIC, "AFS"),
     (fs::AUTOFS_SUPER_MAGIC, "autofs"),
@@ -43,11 +45,11 @@ const UNSUPPORTED: &[(FsType, &str)] = &[
 
 const RAMFS_MAGIC: FsType = FsType(0x8584_58f6);
 
-/// File systems that only one machine can have mounted for writing. Unlike the other accepted types, these
-/// cannot hold the record of another running machine.
+/// File systems that only one machine can have mounted for writing. On these, a lock record cannot come from another
+/// machine that is still running. On any other accepted type, it might.
 const LOCAL: &[FsType] = &[
     fs::BTRFS_SUPER_MAGIC,
-    // Also ext2 and ext3.
+    // ext2 and ext3 have the same magic number.
     fs::EXT4_SUPER_MAGIC,
     fs::F2FS_SUPER_MAGIC,
     fs::OVERLAYFS_SUPER_MAGIC,

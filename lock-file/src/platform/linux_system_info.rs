@@ -15,7 +15,7 @@ pub(crate) fn boot_id() -> io::Result<String> {
     std::fs::read_to_string(PATH).map_err(|error| io::Error::other(format!("{PATH}: {error}; mount /proc")))
 }
 
-/// Returns the name of the type as the error if it is unsuitable.
+/// Returns the properties of a supported file system. For an unsupported one, the error is the name of its type.
 pub(crate) fn file_system(found: &Statfs) -> Result<FileSystem, &str> {
     classify(found.filesystem_type())
 }

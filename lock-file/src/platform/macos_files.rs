@@ -1,8 +1,10 @@
 //! Files on macOS, which cannot lock a FIFO. `linux_files.rs` documents the interface.
 //!
-//! A life file is a regular file under an exclusive `flock`, which ends when the last process closes the file. Other
-//! clients probe it with a shared one. Each grant has a cell with its slot, its deadline and a checksum. Cells are
-//! reused and slots are not, so a cell with another slot means that the grant has ended.
+//! A life file is a regular file under an exclusive `flock`, which the kernel releases when the last process closes the
+//! file. To check whether the holder is alive, other clients try to acquire a shared `flock`.
+//!
+//! Each grant has a cell in the file, which stores the grant's slot number, its deadline and a checksum. Cells are
+//! reused, but slot numbers are not. So if a grant's cell contains a different slot number, the grant has ended.
 use std::collections::HashMap;
 use std::fs::{File, TryLockError};
 use std::ops::Range;
@@ -29,7 +31,8 @@ pub(crate) const LISTS_ATOMICALLY: bool = false;
 /// How many cells a life file has.
 const CELLS: u32 = 4096;
 
-/// The slot, the deadline and the checksum. The size divides a page, so a cell is written completely or not at all.
+/// The slot, the deadline and the checksum. The page size is a multiple of the cell size, so a cell never spans two
+/// pages, and is written completely or not at all.
 type Cell = [u8; 16];
 
 const SLOT_BYTES: Range<usize> = 0..4;
@@ -39,7 +42,8 @@ const CHECKSUM_BYTES: Range<usize> = 12..16;
 /// The content of a cell whose grant has ended. No grant has this slot.
 const ENDED: SlotDeadline = SlotDeadline { slot: u32::MAX, millis: 0 };
 
-/// How often a cell is read while its checksum does not match. A read can overlap a write.
+/// The maximum number of attempts to read a cell. A read that overlaps a write can find a wrong checksum, and is then
+/// retried.
 const MAX_READS: usize = 100;
 
 pub(crate) fn findings() -> Vec<Finding> {
@@ -63,6 +67,7 @@ pub(crate) fn is_in_use(file: &File) -> bool {
 
 pub(crate) fn read_deadline(file: &File, slot: u32) -> io::Result<Option<i64>> {
     match file.try_lock_shared() {
+        // No process holds the exclusive `flock` any more, so all grants in the file have ended.
         Ok(()) => return Ok(None),
         Err(TryLockError::WouldBlock) => {}
         Err(TryLockError::Error(error)) => return Err(error),
@@ -91,7 +96,8 @@ impl Deadlines {
     }
 
     pub(crate) fn vacant_slot(&self, first: u32) -> Option<u32> {
-        // Half of the cells stay vacant. Otherwise each grant could skip thousands of slots, and soon exhaust them.
+        // Keep half of the cells vacant. In a nearly full file, each grant could skip thousands of slot numbers to
+        // reach a vacant cell, and the slot numbers would soon run out.
         if self.cells.len() >= CELLS as usize / 2 {
             return None;
         }
@@ -105,7 +111,7 @@ impl Deadlines {
     }
 
     pub(crate) fn remove(&mut self, deadline: SlotDeadline) -> io::Result<()> {
-        // An extension has already overwritten the cell.
+        // If an extension has overwritten the cell, this deadline is already gone, and the new one must stay.
         if self.cells.get(&offset(deadline.slot)) != Some(&deadline) {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use sysctl::{Ctl, Sysctl};
 
 use super::types::FileSystem;
 
-/// The directories in which the system deletes old files. `$TMPDIR` is in the last.
+/// The directories in which the system deletes old files. `$TMPDIR` is in `/var/folders`.
 pub(crate) const CLEANED_DIRECTORIES: &[&str] = &["/tmp", "/var/tmp", "/var/folders"];
 
 pub(crate) fn boot_id() -> io::Result<String> {
@@ -14,7 +14,7 @@ pub(crate) fn boot_id() -> io::Result<String> {
     id.map_err(|error| io::Error::other(format!("sysctl kern.bootsessionuuid: {error}")))
 }
 
-/// Returns the name of the type as the error if it is unsuitable.
+/// Returns the properties of a supported file system. For an unsupported one, the error is the name of its type.
 pub(crate) fn file_system(found: &Statfs) -> Result<FileSystem, &str> {
     match found.filesystem_type_name() {
         "apfs" | "hfs" => Ok(FileSystem { is_local: true, is_volatile: false }),

@@ -1,8 +1,9 @@
 //! What differs between operating systems, except for [waiting](crate::waiting).
 //!
-//! `linux_files` implements the native [`Layout`] with features of Linux. `macos_files` implements the portable one
-//! without them, and `--cfg fencelock_portable` selects it on Linux so that it can be tested. Only the system
-//! information has no portable form.
+//! `linux_files` implements the native [`Layout`] with features of Linux. `macos_files` implements the portable layout,
+//! which needs no such features. `--cfg fencelock_portable` selects `macos_files` on Linux too, so that it can be
+//! tested there. The flag does not affect the system information, which always comes from the module for the actual
+//! operating system.
 
 #[cfg_attr(any(target_os = "macos", fencelock_portable), path = "macos_files.rs")]
 #[cfg_attr(not(any(target_os = "macos", fencelock_portable)), path = "linux_files.rs")]

@@ -17,7 +17,7 @@ pub(crate) struct SlotDeadline {
 /// A file system that is suitable for locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileSystem {
-    /// Whether it is known that no other machine can have it mounted.
+    /// Whether the type of the file system guarantees that no other machine has it mounted.
     pub(crate) is_local: bool,
     /// Whether a reboot empties it.
     pub(crate) is_volatile: bool,

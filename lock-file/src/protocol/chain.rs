@@ -1,4 +1,5 @@
-//! Reads the highest record of a lock, and confirms that a new one follows it.
+//! Reads the highest record of a lock, and confirms that a newly linked record is its successor. A lock's records, in
+//! the order of their generations, form its *chain*.
 
 use lock_core::{Claim, FencingToken, Result};
 
@@ -15,13 +16,15 @@ use crate::liveness::clock_id::ClockId;
 /// How many attempts a call makes. Each retry means that another client has made progress.
 pub(super) const MAX_ROUNDS: usize = 16;
 
-/// How many attempts [`read_confirmed`] makes. Readers replace the record whenever one of them joins.
+/// How many attempts [`read_confirmed`] makes. The limit is high because every reader that joins replaces the highest
+/// record.
 const MAX_READS: usize = 64;
 
 /// Reads the highest record and its readers, and confirms that the record is current. Returns `None` for a new lock.
 ///
-/// Between the listing and the read, the record may be removed, and a slow client may link its name again. A reader's
-/// grant outlasts its generation, so such a stale record says nothing about readers, and the read is retried.
+/// Between the listing and the read, the record may be removed, and a slow client may link its name again. The file
+/// that is read is then a stale record. A reader's grant stays valid when higher generations are linked, so a stale
+/// record does not show whether readers hold the lock. In that case, the read is retried.
 pub(crate) async fn read_confirmed<D: Directory>(
     directory: &D,
     clock_id: &ClockId,
@@ -37,8 +40,8 @@ pub(crate) async fn read_confirmed<D: Directory>(
     Err(errors::too_many_changes(MAX_READS))
 }
 
-/// Like [`read_confirmed`], but may return a stale record. This suffices for a writer, whose grant ends with its
-/// generation.
+/// Like [`read_confirmed`], but may return a stale record. That suffices for a writer, because a writer's grant ends as
+/// soon as a higher generation is linked.
 pub(super) async fn read_unconfirmed<D: Directory>(
     directory: &D,
     clock_id: &ClockId,
@@ -48,7 +51,8 @@ pub(super) async fn read_unconfirmed<D: Directory>(
     Ok(Some(snapshot))
 }
 
-/// Returns whether the highest record is a group lease that includes `token`. This is only a hint.
+/// Returns whether the highest record is a group lease that includes `token`. The result is only a hint, because the
+/// record is not confirmed to be current.
 pub(crate) async fn is_in_group<D: Directory>(directory: &D, token: FencingToken, clock_id: &ClockId) -> Result<bool> {
     let Some(snapshot) = read_highest(directory).await? else { return Ok(false) };
     let Ok(record) = &snapshot.record else { return Ok(false) };
@@ -78,9 +82,11 @@ pub(super) async fn create<D: Directory>(directory: &D, request: &Request<'_>) -
     directory.link(&first).await.map(drop)
 }
 
-/// Returns the generation that the chain has to skip to, if `next` is too low a token for `claim`.
+/// Returns `None` if `next` is a high enough token for `claim`. Otherwise returns the first generation above
+/// `claim.above`, to which the chain has to skip.
 ///
-/// A client must not link that generation directly: all contenders have to compete for the same name.
+/// A client must not link that generation directly, because all contenders have to compete for the same name. Instead,
+/// it links a free record as `next`, which names the higher generation as its successor.
 pub(super) fn skip_to(claim: &Claim, next: Generation) -> Result<Option<Generation>> {
     let token = next.token()?;
     let Some(above) = claim.above else { return Ok(None) };
@@ -92,10 +98,11 @@ pub(super) fn skip_to(claim: &Claim, next: Generation) -> Result<Option<Generati
     Ok(Some(higher))
 }
 
-/// Completes the link of the record `own`: syncs its name if `needs_sync`, and removes the lower records.
+/// Confirms the record that the caller has just linked as generation `own`. Then syncs the directory if `needs_sync` is
+/// set, and removes the lower records.
 ///
-/// Returns `false` if `own` is not the highest record, or if its predecessor is no longer the file that was read. The
-/// record then grants nothing.
+/// Returns `false` if `own` is not the highest record, or if its predecessor is no longer the file that was read. In
+/// that case, `own` grants nothing.
 pub(super) async fn commit<D: Directory>(
     directory: &D,
     predecessor: &Snapshot<D::File>,
@@ -108,7 +115,8 @@ pub(super) async fn commit<D: Directory>(
         return Ok(false);
     }
     if needs_sync {
-        // The first record is removed only after the lock directory's own name is durable.
+        // Clients remove the first record only after they have synced the parent directory. So while that record
+        // exists, the name of the lock's directory may not be durable yet.
         let is_new_lock = generations.first() == Some(&Generation::FIRST);
         let scope = if is_new_lock { SyncScope::DirectoryAndParent } else { SyncScope::Directory };
         directory.reserve_tokens(own, scope).await?;

@@ -28,13 +28,14 @@ pub(crate) enum StoredEntry {
 pub(crate) enum SyncScope {
     /// The lock's directory, which makes the names of its records durable.
     Directory,
-    /// Also its parent, which makes the name of the lock's directory durable.
+    /// The lock's directory and its parent. Syncing the parent makes the name of the lock's directory durable.
     DirectoryAndParent,
 }
 
 /// The directory of one lock: on disk, or in memory for the interleaving tests.
 pub(crate) trait Directory {
-    /// The open file of a record. While it is open, no other file gets its inode number.
+    /// The open file of a record. While it is open, no other file can get its inode number, so `is_same_file` is
+    /// reliable.
     type File;
 
     /// Returns whether the file system is known to belong to this machine alone.
@@ -75,14 +76,15 @@ pub(crate) trait Directory {
     /// Syncs the directories in `scope` to disk.
     async fn sync(&self, scope: SyncScope) -> Result<()>;
 
-    /// Syncs the directories in `scope`, and then sets [`Record::is_confirmed`] in this generation's record. Later
-    /// records within its reserved range need no sync.
+    /// Syncs the directories in `scope`, and then sets [`Record::is_confirmed`] in this generation's record. After
+    /// that, records whose tokens are in the range that this record has reserved need no sync.
     async fn reserve_tokens(&self, generation: Generation, scope: SyncScope) -> Result<()>;
 
     /// Removes a superseded record, if possible.
     async fn remove(&self, generation: Generation);
 
-    /// Returns the entries in order. One that is added or removed concurrently may be missing.
+    /// Returns the names of the entries, sorted by token. An entry that is added or removed concurrently may be
+    /// missing.
     async fn list_entries(&self) -> Result<Vec<EntryName>>;
 
     async fn read_entry(&self, name: &EntryName) -> Result<StoredEntry>;

@@ -7,12 +7,14 @@ use std::fmt;
 use super::generation::Generation;
 use crate::liveness::life_file::Subject;
 
-/// `reader.<token>.<owner>.<nonce>`, or the same with `writer` and token 0. Names sort by token.
+/// The file name of an entry. For a reader, it is `reader.<token>.<owner>.<nonce>`. For a waiting writer, it starts
+/// with `writer` instead, and the token is 0. Names sort by token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct EntryName {
     pub(crate) token: Generation,
     pub(crate) subject: Subject,
-    /// Keeps a client that removes a dead entry from removing the same owner's next one.
+    /// Makes each name unique. Otherwise a client that removes a dead entry could accidentally remove a newer entry of
+    /// the same owner.
     pub(crate) nonce: u64,
 }
 

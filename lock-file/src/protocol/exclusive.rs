@@ -27,7 +27,8 @@ pub(crate) async fn acquire<D: Directory>(directory: &D, request: &Request<'_>) 
                     return Ok(Attempt::Contended(Contention::new().with_retry_after(remaining).with_token(token)));
                 }
                 if claim.unsure {
-                    // The earlier attempt that linked the record may have failed before its sync.
+                    // An earlier attempt of this claim has linked the record. That attempt may have failed before it
+                    // synced the directory, so sync it now.
                     directory.sync(SyncScope::DirectoryAndParent).await?;
                 }
                 return Ok(Attempt::Granted(Grant::new(token, remaining)));
@@ -66,6 +67,7 @@ pub(crate) async fn acquire<D: Directory>(directory: &D, request: &Request<'_>) 
         if matches!(committed, Ok(true)) && !is_released() {
             return Ok(Attempt::Granted(Grant::new(token, claim.ttl)));
         }
+        // The commit failed or the claim was released, so withdraw the record before retrying or reporting an error.
         directory.mark_free(next, claim.owner).await.map_err(errors::in_doubt)?;
         committed.map_err(errors::in_doubt)?;
     }
@@ -96,9 +98,11 @@ pub(crate) async fn extend<D: Directory>(directory: &D, request: &Request<'_>) -
         return Ok(Extension::extended(claim.ttl));
     }
 
-    // The grant has expired, was superseded or was released, so the new deadline must not keep the lock held.
+    // The grant has expired, was superseded or was released. Mark it as free, so that the new deadline does not keep
+    // the lock held.
     let freed = directory.mark_free(snapshot.generation, claim.owner).await.map_err(errors::in_doubt)?;
     if freed && is_extended {
+        // The grant was still valid, so this call has ended it on behalf of the release.
         on_grant_ended();
     }
     Ok(Extension::Lost)

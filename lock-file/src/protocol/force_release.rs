@@ -1,4 +1,4 @@
-//! Force-releases a lock by linking a higher record, which the holder finds at its next check.
+//! Force-releases a lock by linking a higher record. The holder notices that record at its next check.
 
 use lock_core::{Error, ErrorKind, FencingToken, LockName, Release, Result};
 
@@ -10,7 +10,7 @@ use super::record::{Damage, Record};
 use super::{chain, errors, live_entries, shared};
 use crate::liveness::clock_id::ClockId;
 
-/// Ends all grants of a lock, or those with the token `only`.
+/// Ends all grants of a lock. If `only` is set, ends only the grants with that token.
 pub(crate) async fn force_release<D: Directory>(
     directory: &D,
     name: &LockName,
@@ -21,14 +21,15 @@ pub(crate) async fn force_release<D: Directory>(
         let Some(snapshot) = chain::read_confirmed(directory, clock_id).await? else { return Ok(Release::NotHeld) };
         match snapshot.state(clock_id) {
             LockState::Free(_) => {
-                // The group lease of readers that have exited still blocks older clients.
+                // If all readers have exited, their group lease still blocks older clients, so free it.
                 if snapshot.group.is_some() {
                     shared::free_if_unused(directory, clock_id).await;
                 }
                 return Ok(Release::NotHeld);
             }
             LockState::Shared(group, _) => return release_readers(directory, group, only, clock_id).await,
-            // This client cannot read which tokens the record has reserved, so a successor could repeat one.
+            // This client cannot read which tokens a record in a newer format has reserved. A successor could repeat
+            // one of them, so refuse the force-release.
             LockState::Unknown(reason) if matches!(snapshot.record, Err(Damage::NewerFormat)) => {
                 return Err(errors::unknown_holder(&reason, Some(&Damage::NewerFormat)));
             }
@@ -37,7 +38,8 @@ pub(crate) async fn force_release<D: Directory>(
 
         let successor = match &snapshot.record {
             Ok(record) => record.successor(clock_id),
-            // A damaged record does not show whether the lock is held, so the operator's decision counts.
+            // A damaged record does not show whether the lock is held, so trust the operator who requested the
+            // force-release, and replace the record.
             Err(_) => {
                 let generation = snapshot.generation.next();
                 Record::free(name, generation, generation.next(), clock_id)
@@ -57,7 +59,7 @@ pub(crate) async fn force_release<D: Directory>(
     Err(errors::too_many_changes(chain::MAX_ROUNDS))
 }
 
-/// Ends all readers of `target`, or those with the token `only`.
+/// Ends the grants of all readers in the group `target`. If `only` is set, ends only the grants with that token.
 async fn release_readers<D: Directory>(
     directory: &D,
     target: &ReaderGroup,
@@ -65,17 +67,20 @@ async fn release_readers<D: Directory>(
     clock_id: &ClockId,
 ) -> Result<Release> {
     let only = only.map(|token| Generation(token.as_u64()));
-    // A release by token counts only once a reader with that token was found.
+    // A force-release by token reports `NotHeld` until it has found a reader with that token.
     let mut outcome = if only.is_none() { Release::Released } else { Release::NotHeld };
-    // Each round checks whether the previous one has taken effect.
+    // A round may take effect even though `replace_record` reports a conflict. So each round first checks whether the
+    // targeted readers still hold the lock.
     for round in 0..shared::MAX_ROUNDS {
         directory.back_off(round, shared::BACKOFF);
         let Some(snapshot) = chain::read_confirmed(directory, clock_id).await? else { continue };
         let group = match &snapshot.group {
             Some(group) if group.lease.first == target.lease.first => group,
+            // The targeted group has ended.
             _ => return Ok(outcome),
         };
 
+        // With `None`, the new record is free, which ends all readers.
         let mut remaining_lease = None;
         if let Some(token) = only {
             let Some(lease) = lease_without(directory, &snapshot, group, token, clock_id).await? else {
@@ -102,16 +107,17 @@ async fn lease_without<D: Directory>(
     token: Generation,
     clock_id: &ClockId,
 ) -> Result<Option<GroupLease>> {
-    let is_live = async |token: Generation| {
+    let has_live_reader = async |token: Generation| {
         let names = group.entries.iter().filter(|name| name.token == token);
         live_entries::first_live(directory, names, snapshot.now, clock_id).await.map(|entry| entry.is_some())
     };
-    if !group.lease.includes(token) || !is_live(token).await? {
+    if !group.lease.includes(token) || !has_live_reader(token).await? {
         return Ok(None);
     }
+    // Keep an earlier force-released token in the list only while a reader with that token is still live.
     let mut ended = vec![token];
     for earlier in &group.lease.ended {
-        if is_live(*earlier).await? {
+        if has_live_reader(*earlier).await? {
             ended.push(*earlier);
         }
     }

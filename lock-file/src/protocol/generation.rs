@@ -4,12 +4,13 @@ use lock_core::{FencingToken, Result};
 
 /// The number of a record of one lock, and the name of its file. A grant's generation is its fencing token.
 ///
-/// Generation 0 is never granted. It is the free record with which a new lock begins, so that every grant has a
-/// predecessor to be compared with.
+/// Generation 0 is never granted. It is the free record with which a new lock begins, so that even the first grant has
+/// a predecessor for the protocol to check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Generation(pub(crate) u64);
 
-/// As many digits as the largest token has, so that the files of a lock are listed in order.
+/// The length of a record's file name. The largest token has this many digits, so the zero-padded names sort in numeric
+/// order.
 const DIGITS: usize = 16;
 
 /// How many tokens are reserved by one sync. At most this many are skipped after a reboot.
@@ -22,7 +23,7 @@ impl Generation {
         Self(self.0.saturating_add(1))
     }
 
-    /// Returns the last token of the reserved range that begins with this one.
+    /// Returns the last token of the reserved range that begins with this generation.
     pub(crate) const fn last_reserved(self) -> Self {
         Self(self.0.saturating_add(RESERVED))
     }

@@ -1,7 +1,10 @@
 //! The group lease: one record that holds a lock on behalf of all its readers.
 //!
-//! An older client without shared locks reads it as a grant without a `life` line, which lasts until its deadline. Such
-//! a client rejects unknown lines, so the other fields are in the label: `shared <first> <ended>...`.
+//! To an older client that lacks shared locks, a group lease looks like an exclusive grant without a `life` line. Such
+//! a grant lasts until its stored deadline.
+//!
+//! Older clients reject a record with unknown lines. So the fields `first` and `ended` are stored in the grant's label,
+//! as `shared <first> <ended>...`.
 
 use std::iter;
 
@@ -21,11 +24,13 @@ pub(super) const MAX_ENDED: usize = 50;
 pub(super) struct GroupLease {
     /// The token of the group's first reader. Entries with lower tokens belong to groups that have ended.
     pub(super) first: Generation,
-    /// The tokens that were force-released. In a shared directory, another user's entry cannot be removed.
+    /// The tokens that were force-released. They are listed here because, in a shared directory, a client cannot remove
+    /// the entry of another user's reader.
     pub(super) ended: Vec<Generation>,
-    /// No reader's grant lasts longer.
+    /// When the group lease expires. No reader's grant lasts beyond this time.
     pub(super) deadline: BootTime,
-    /// Whether the stored deadline is on this process's clock. Otherwise `deadline` is only an upper bound for it.
+    /// Whether the stored deadline is on this process's clock. If not, `deadline` is only an upper bound: the time of
+    /// the read plus the stored TTL.
     pub(super) is_exact: bool,
 }
 

@@ -1,6 +1,7 @@
 //! Write intents: the entries with which waiting writers block new readers.
 //!
-//! Mutual exclusion does not depend on an intent, and it expires soon, so a writer ignores errors here.
+//! A writer ignores errors when it creates, renews or removes its intent. That is safe because mutual exclusion does
+//! not depend on intents, and an intent that is left behind expires soon.
 
 use std::time::Duration;
 
@@ -15,15 +16,17 @@ use super::request::Request;
 use crate::liveness::clock_id::ClockId;
 use crate::liveness::life_file::Subject;
 
-/// The longest time that an intent lasts without being renewed. A waiter retries at least every 2 s.
+/// The longest time that an intent lasts without being renewed. That is long enough, because a waiter retries at least
+/// every 2 s, and each retry renews its intent.
 const LIFETIME: Duration = Duration::from_secs(6);
 
-/// Returns the queue place of a claim that may have an intent. lock-core always releases a claim that has a place.
+/// Returns the queue place of a claim that may have an intent. lock-core always releases a claim that has a place, and
+/// that release removes the intent.
 pub(super) fn place() -> Place {
     Place::new("intent")
 }
 
-/// Returns the intent of any waiting writer.
+/// Returns a live intent, if any writer has one.
 pub(crate) async fn find<D: Directory>(directory: &D, now: BootTime, here: &ClockId) -> Result<Option<LiveEntry>> {
     let entries = directory.list_entries().await?;
     let intents = entries.iter().filter(|name| !name.is_reader());
@@ -47,7 +50,8 @@ async fn try_renew<D: Directory>(directory: &D, request: &Request<'_>) -> Result
     let own = first_live(directory, entries.iter().filter(|name| name.subject == subject), now, clock_id).await?;
     if let Some(own) = own {
         let is_extended = directory.extend_deadline(subject, deadline).await?;
-        // If the intent expired before it was extended, a reader may have removed its entry.
+        // The extension counts only if it came before the old deadline. Otherwise a reader may have removed the expired
+        // entry, so a new one is added below.
         if is_extended && directory.now().await < own.deadline {
             return Ok(());
         }

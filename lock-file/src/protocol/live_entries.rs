@@ -1,6 +1,7 @@
 //! Finds the live entries of a lock, and removes the dead ones on the way.
 //!
-//! Callers must read `now` before the entries are read. An entry that has expired by then can never be extended.
+//! Callers must read the clock for `now` before the entries are read. An entry that had already expired at `now` can
+//! never be extended successfully, so it is safe to remove.
 
 use lock_core::{BootTime, OwnerId, Result};
 
@@ -19,7 +20,12 @@ enum EntryState {
 }
 
 /// Reads an entry, and removes it if it is dead.
-async fn check<D: Directory>(directory: &D, name: &EntryName, now: BootTime, here: &ClockId) -> Result<EntryState> {
+async fn read_and_remove_if_dead<D: Directory>(
+    directory: &D,
+    name: &EntryName,
+    now: BootTime,
+    here: &ClockId,
+) -> Result<EntryState> {
     let record = match directory.read_entry(name).await? {
         StoredEntry::Missing => return Ok(EntryState::Dead),
         StoredEntry::Damaged => return Ok(EntryState::Unknown),
@@ -44,7 +50,7 @@ async fn check<D: Directory>(directory: &D, name: &EntryName, now: BootTime, her
     })
 }
 
-/// Returns the first of `names` that is live.
+/// Returns the first live entry among `names`. Removes the dead entries that come before it.
 pub(super) async fn first_live<D: Directory>(
     directory: &D,
     names: impl IntoIterator<Item = &EntryName>,
@@ -52,9 +58,10 @@ pub(super) async fn first_live<D: Directory>(
     here: &ClockId,
 ) -> Result<Option<LiveEntry>> {
     for name in names {
-        match check(directory, name, now, here).await? {
+        match read_and_remove_if_dead(directory, name, now, here).await? {
             EntryState::Live(entry) => return Ok(Some(*entry)),
-            // A machine crash can tear an intent. Removing it is safe: mutual exclusion needs only readers' entries.
+            // A machine crash can leave an intent incomplete. Removing an intent is safe, because mutual exclusion
+            // depends only on the readers' entries.
             EntryState::Unknown if !name.is_reader() => directory.remove_entry(name).await,
             EntryState::Unknown | EntryState::Dead => {}
         }
@@ -62,7 +69,7 @@ pub(super) async fn first_live<D: Directory>(
     Ok(None)
 }
 
-/// Returns the value for [`Snapshot::group`].
+/// Reads the readers of the group lease in `snapshot`. See [`Snapshot::group`] for when this returns `None`.
 pub(super) async fn read_group<D: Directory>(
     directory: &D,
     snapshot: &Snapshot<D::File>,
@@ -71,13 +78,14 @@ pub(super) async fn read_group<D: Directory>(
     let Ok(record) = &snapshot.record else { return Ok(None) };
     let Some(lease) = GroupLease::from_record(record, snapshot.now, here) else { return Ok(None) };
     let mut entries = directory.list_entries().await?;
-    // A reader with a higher token has not linked that generation yet, and competes for it with the caller.
+    // Ignore entries with a token above the snapshot's generation. As of the snapshot, such a reader has not linked its
+    // generation, so it still competes with the caller for it.
     entries.retain(|name| name.token <= snapshot.generation);
 
     let mut has_unknown_member = false;
     for name in entries.iter().filter(|name| name.is_reader()) {
         let is_member = lease.includes(name.token);
-        match check(directory, name, snapshot.now, here).await? {
+        match read_and_remove_if_dead(directory, name, snapshot.now, here).await? {
             EntryState::Live(first) if is_member => {
                 return Ok(Some(ReaderGroup { lease, entries, first: Some(*first) }));
             }
@@ -93,7 +101,8 @@ pub(super) async fn read_group<D: Directory>(
 }
 
 impl ReaderGroup {
-    /// Returns the entries of the readers that hold the lock if they are live.
+    /// Returns the readers' entries that the group lease includes. Each of these readers holds the lock as long as its
+    /// entry is live.
     pub(super) fn members(&self) -> impl Iterator<Item = &EntryName> {
         self.entries.iter().filter(|name| name.is_reader() && self.lease.includes(name.token))
     }
@@ -116,7 +125,8 @@ pub(crate) async fn find_reader<D: Directory>(
 
 /// Returns up to `limit` readers that hold the lock, in the order of their tokens.
 ///
-/// Unconfirmed entries are omitted. They block writers too, but their tokens may belong to other readers.
+/// Unconfirmed entries are omitted. Such an entry does block writers, but its reader may lose the race for its token to
+/// another reader.
 pub(crate) async fn holders<D: Directory>(
     directory: &D,
     group: &ReaderGroup,
@@ -138,7 +148,8 @@ pub(crate) async fn holders<D: Directory>(
     Ok(readers)
 }
 
-/// Ends `subject` and removes its entries. The removal comes last, since it notifies the watches.
+/// Ends the grant or intent `subject` by removing its deadline, and then removes its entries. Removing an entry wakes
+/// the watches, so the deadline has to be gone by then.
 pub(super) async fn end<D: Directory>(directory: &D, subject: Subject) -> Result<()> {
     directory.remove_deadline(subject).await;
     for name in directory.list_entries().await?.iter().filter(|name| name.subject == subject) {

@@ -20,8 +20,10 @@ pub(crate) struct Snapshot<F> {
     /// Whether the file system is known to belong to this machine alone.
     pub(crate) is_local: bool,
     pub(crate) file: F,
-    /// The readers, if the record is a group lease. Also `None` if unreadable entries leave it unknown whether a reader
-    /// is live: the record's own deadline then decides.
+    /// The readers, if the record is a group lease.
+    ///
+    /// This is also `None` for a group lease if no reader is known to be live, but some reader's entry is damaged or
+    /// from another machine. The lock then stays held until the deadline in the record.
     pub(crate) group: Option<ReaderGroup>,
 }
 
@@ -48,11 +50,12 @@ pub(crate) enum LockState<'a> {
     Held(&'a Record, BootTime),
     /// Readers hold the lock. The entry is that of the reader with the lowest token.
     Shared(&'a ReaderGroup, &'a LiveEntry),
-    /// The holder or its deadline cannot be determined, for this reason.
+    /// The holder or its deadline cannot be determined. The string says why.
     Unknown(String),
 }
 
 impl<F> Snapshot<F> {
+    /// Returns the state of the lock at the time of the snapshot. `here` is the clock of this process.
     pub(crate) fn state(&self, here: &ClockId) -> LockState<'_> {
         let record = match &self.record {
             Ok(record) => record,
@@ -66,26 +69,27 @@ impl<F> Snapshot<F> {
         }
         let Some(grant) = record.held_grant() else { return LockState::Free(record) };
 
-        let clock_id = &record.clock_id;
-        // A holder with a deadline in this kernel is from this boot, even if its container fakes the boot ID.
+        let holder_clock = &record.clock_id;
+        // If this kernel stores a deadline for the holder, then the holder is from this boot. That is true even if the
+        // boot IDs differ, since a container can fake its boot ID.
         let is_alive = grant.life.is_some() && self.deadline.is_some();
-        if clock_id.boot != here.boot && !is_alive {
+        if holder_clock.boot != here.boot && !is_alive {
             // No process survives a reboot, but a holder on another machine may still be running.
-            if clock_id.is_earlier_boot_of(here, self.is_local) {
+            if holder_clock.is_earlier_boot_of(here, self.is_local) {
                 return LockState::Free(record);
             }
             return LockState::Unknown(format!(
                 "record {} is held on another machine, {} ({})",
-                self.generation, grant.about.host, clock_id.host
+                self.generation, grant.about.host, holder_clock.host
             ));
         }
 
         let Some(mut deadline) = self.deadline else { return LockState::Free(record) };
-        if clock_id.time_namespace != here.time_namespace {
+        if holder_clock.time_namespace != here.time_namespace {
             let Some(life) = &grant.life else {
                 return LockState::Unknown(format!("record {} is held in another time namespace", self.generation));
             };
-            let holder_offset = TimeOffset::of_holder(clock_id, &life.file);
+            let holder_offset = TimeOffset::of_holder(holder_clock, &life.file);
             let own_offset = TimeOffset::here(here);
             let (Some(holder_offset), Some(own_offset)) = (holder_offset, own_offset) else {
                 // The deadline cannot be converted, so the grant lasts until its holder releases it or exits.
@@ -192,7 +196,7 @@ mod tests {
         let here = clock_id("host", "boot", 1);
         for there in [clock_id("other", "its boot", 1), clock_id("host", "boot", 2)] {
             let mut snapshot = read_at(&there, 1_000_000);
-            // As in a record of the first format.
+            // Records of the earliest releases have no `life` line.
             snapshot.record.as_mut().unwrap().grant.as_mut().unwrap().life = None;
             assert!(matches!(snapshot.state(&here), LockState::Unknown(_)));
             snapshot.record.as_mut().unwrap().grant.as_mut().unwrap().held = false;

@@ -1,22 +1,26 @@
 //! The lock protocol: the steps of each operation, and their order.
 //!
-//! A lock is a directory with one record per generation, and the highest record is the current one. No client blocks
-//! on an operating system lock. Races are decided by three atomic steps: linking a record under a name that is not
-//! taken, moving a deadline, and overwriting the digit that marks a record as held. The kernel stores the deadlines, so
-//! a grant ends immediately when its processes exit. The rest follows from the order of the steps:
+//! A lock is a directory with one record per generation, and the highest record is the current one. No client blocks on
+//! an operating system lock. The kernel stores the grants' deadlines, so a grant ends immediately when its processes
+//! exit.
 //!
-//! - A contender reads the clock before the deadline, and a holder reads the clock after it has moved the deadline.
-//!   The extension counts only if that reading is still before the old deadline. So a contender never finds a grant
-//!   expired whose extension succeeds.
+//! Races are decided by three atomic steps: hard-linking a record under an unused name, moving a deadline, and
+//! overwriting the digit that marks a record as held. Beyond that, correctness depends on the order of the steps:
+//!
+//! - A contender reads the clock first, and the holder's deadline second. A holder that extends moves its deadline
+//!   first, and reads the clock second. The extension succeeds only if the time that the holder reads is before the old
+//!   deadline. So if an extension succeeds, no contender has found the grant expired.
 //! - A client publishes its deadline before it links its record. Otherwise a client that read the record in between
 //!   would consider the holder dead.
-//! - After a record is linked, the directory is listed again: a slow client may have linked a name that was already
-//!   used and removed. A client whose record is not the highest withdraws it.
-//! - Then the predecessor is checked again: it must be the same file that was read. A listing that takes several system
-//!   calls is not a snapshot, and can miss the highest record while other clients add and remove records. But clients
-//!   remove the lowest first, so in that case the predecessor has already been removed. A client cannot remove
-//!   another user's record, so a shared directory relies on Linux listing a small directory atomically.
-//! - The highest record is never removed, so its generation, which is the fencing token, is never issued twice.
+//! - After a client has linked a record, it lists the directory again, because a slow client may link the name of a
+//!   generation that was already used and removed. If its record is not the highest, the client withdraws it.
+//! - The client then checks that the predecessor of its record is still the file that it read. This check covers a gap
+//!   in the listing. A listing that takes several system calls is not a snapshot, and can miss the highest record while
+//!   other clients add and remove records. But clients remove the lowest records first, so whenever the listing misses
+//!   the highest record, the predecessor is already gone.
+//! - In a shared directory, a client cannot remove another user's record, so the predecessor check is not enough. There
+//!   the protocol relies on Linux to list a small directory atomically.
+//! - The highest record is never removed. So no generation is issued twice as a fencing token.
 //!
 //! [`shared`] describes what readers add to this.
 //!
@@ -55,7 +59,9 @@ pub(crate) async fn acquire<D: Directory>(directory: &D, request: &Request<'_>) 
     let mut attempt = exclusive::acquire(directory, request).await?;
     match &mut attempt {
         Attempt::Contended(contention) => {
-            // A writer that readers have blocked once keeps its intent until it is granted the lock.
+            // A waiting writer publishes an intent, which blocks new readers. The response has a place if readers block
+            // the writer now, and the claim has one if they did earlier. In both cases, the writer keeps its intent
+            // until it is granted the lock.
             let needs_intent = contention.place.is_some() || request.claim.place.is_some();
             if needs_intent {
                 contention.place = Some(intent::place());

@@ -11,6 +11,6 @@ pub(crate) struct Request<'a> {
     pub(crate) clock_id: &'a ClockId,
     /// Returns whether the claim's release has been requested.
     pub(crate) is_released: &'a dyn Fn() -> bool,
-    /// Called if this call ends a valid grant on behalf of that release.
+    /// Invoked if the operation notices that the claim was released, and therefore ends a grant that was still valid.
     pub(crate) on_grant_ended: &'a dyn Fn(),
 }

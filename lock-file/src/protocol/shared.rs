@@ -1,14 +1,16 @@
 //! Acquires, extends and releases a lock for a reader.
 //!
 //! Each reader has an entry with its own deadline in the kernel, and the highest record is the readers' [`GroupLease`].
-//! Current clients check the entries, and older ones wait for the deadline of the group lease.
+//! Clients of the current release check the entries. Clients of releases without shared locks wait for the deadline of
+//! the group lease.
 //!
-//! - A reader adds its entry before it links the group lease whose generation is its token. A writer that has missed
-//!   the entry competes for the same generation, so only one of them succeeds.
+//! - A reader first adds its entry, and then links a group lease, whose generation becomes the reader's token. If a
+//!   writer misses the entry, it tries to link the same generation. So either the reader or the writer succeeds, but
+//!   not both.
 //! - A reader extends the group lease before it moves its own deadline, and nothing shortens a group lease. So the
 //!   group lease outlasts all of its readers.
 //! - A reader removes its entry before it checks for other readers. So if the last readers release concurrently, at
-//!   least one of them finds no other, and frees the lock.
+//!   least one of them finds that no reader is left, and frees the lock.
 
 use std::time::Duration;
 
@@ -23,17 +25,20 @@ use super::{chain, errors, intent, live_entries};
 use crate::liveness::clock_id::ClockId;
 use crate::liveness::life_file::Subject;
 
-/// How many attempts a call makes. Readers do not refuse each other, so a call may lose the race to many of them.
+/// How many attempts a call makes. The limit is high because readers do not exclude each other, so a call may lose the
+/// race for the next generation to many other readers in a row.
 pub(super) const MAX_ROUNDS: usize = 32;
 
-/// A reader extends the group lease by `ttl / SLACK_DIVISOR` more than it needs. So however many readers there are, few
-/// extensions have to compete to link a new record, which also wakes all watches.
+/// A reader extends the group lease by `ttl / SLACK_DIVISOR` more than it needs. With this slack, most extensions find
+/// the group lease long enough, no matter how many readers there are. So they do not have to link a new record, which
+/// would compete with other readers and wake all watches.
 const SLACK_DIVISOR: u32 = 10;
 
 /// The longest backoff of an acquire.
 const JOIN_BACKOFF: Duration = Duration::from_millis(250);
 
-/// The longest backoff of the other calls. It is shorter to give them priority.
+/// The longest backoff of an extension or a force-release. It is shorter than `JOIN_BACKOFF`, so that these calls have
+/// priority over acquires.
 pub(super) const BACKOFF: Duration = Duration::from_millis(10);
 
 pub(super) async fn acquire<D: Directory>(directory: &D, request: &Request<'_>) -> Result<Attempt> {
@@ -54,6 +59,7 @@ pub(super) async fn acquire<D: Directory>(directory: &D, request: &Request<'_>) 
             LockState::Free(_) => None,
         };
 
+        // An earlier attempt of this claim may already have been granted.
         if let Some(own) = own_grant(directory, &snapshot, claim, clock_id).await? {
             let token = own.entry.record.generation.token()?;
             return Ok(Attempt::Granted(Grant::new(token, own.remaining(snapshot.now))));
@@ -76,7 +82,8 @@ pub(super) async fn acquire<D: Directory>(directory: &D, request: &Request<'_>) 
         if matches!(joined, Ok(true)) && !is_released() {
             return Ok(Attempt::Granted(Grant::new(generation.token()?, claim.ttl)));
         }
-        // Remove the entry even after an error, so that a retry never mistakes it for a grant.
+        // The join failed or the claim was released. Remove the entry before reporting any error, so that a retry never
+        // mistakes the entry for a grant.
         let rollback = leave(directory, Subject::Grant(claim.owner), clock_id).await;
         joined?;
         rollback?;
@@ -125,7 +132,8 @@ pub(super) async fn extend<D: Directory>(directory: &D, request: &Request<'_>) -
         }
 
         let deadline = snapshot.now + claim.ttl;
-        if !own.lease.is_exact || own.lease.deadline < deadline {
+        let is_group_lease_long_enough = own.lease.is_exact && own.lease.deadline >= deadline;
+        if !is_group_lease_long_enough {
             let longer = own.lease.extended_to(deadline + claim.ttl / SLACK_DIVISOR);
             let is_replaced = replace_record(directory, &snapshot, Some(&longer), clock_id).await?;
             if !is_replaced {
@@ -142,8 +150,9 @@ pub(super) async fn extend<D: Directory>(directory: &D, request: &Request<'_>) -
             return Ok(Extension::extended(claim.ttl));
         }
 
-        // The grant has expired or was released, so the new deadline must not keep the lock held.
+        // The grant has expired or was released. Leave the group, so that the new deadline does not keep the lock held.
         if in_time {
+            // The grant was still valid, so this call ends it on behalf of the release.
             on_grant_ended();
         }
         leave(directory, subject, clock_id).await?;
@@ -193,7 +202,8 @@ async fn leave<D: Directory>(directory: &D, reader: Subject, clock_id: &ClockId)
 
 /// Replaces a group lease that has no live reader with a free record.
 ///
-/// Errors, such as a full disk, are ignored: they only make older clients wait for the lease's deadline.
+/// Errors, such as a full disk, are ignored. Their only effect is that older clients have to wait until the group lease
+/// expires.
 pub(super) async fn free_if_unused<D: Directory>(directory: &D, clock_id: &ClockId) {
     for _ in 0..MAX_ROUNDS {
         let snapshot = match chain::read_confirmed(directory, clock_id).await {
@@ -213,7 +223,8 @@ pub(super) async fn free_if_unused<D: Directory>(directory: &D, clock_id: &Clock
     }
 }
 
-/// Returns the record that follows the one in `snapshot`. It stores `lease`, or is free if there is none.
+/// Returns the record that follows the one in `snapshot`. The new record stores `lease`, or is free if `lease` is
+/// `None`.
 fn successor<F>(snapshot: &Snapshot<F>, lease: Option<&GroupLease>, clock_id: &ClockId) -> Result<Record> {
     let predecessor =
         snapshot.record.as_ref().map_err(|damage| errors::unknown_holder("the record is unreadable", Some(damage)))?;

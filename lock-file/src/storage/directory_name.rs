@@ -6,8 +6,8 @@ use sha2::{Digest, Sha256};
 
 use crate::platform::FOLDS_CASE;
 
-/// Escapes everything except ASCII letters, digits and the characters below as `%XX`. That includes all non-ASCII text,
-/// because some file systems treat different Unicode forms of a letter as the same name.
+/// The bytes that are escaped as `%XX`: everything except ASCII letters, digits and the characters below. All non-ASCII
+/// text is escaped, because some file systems treat different Unicode forms of a letter as the same name.
 const ALWAYS_ESCAPED: AsciiSet = NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'_')
@@ -18,7 +18,8 @@ const ALWAYS_ESCAPED: AsciiSet = NON_ALPHANUMERIC
     .remove(b':')
     .remove(b'@');
 
-/// Also escapes capitals if `Job` and `job` could otherwise share a directory.
+/// The bytes that are escaped on this platform. If the file system may ignore case, they include capital letters, so
+/// that `Job` and `job` get different directories.
 const ESCAPED: &AsciiSet = &{
     let mut set = ALWAYS_ESCAPED;
     let mut capital = b'A';
@@ -29,14 +30,18 @@ const ESCAPED: &AsciiSet = &{
     set
 };
 
-/// The longest readable name. File systems allow 255 bytes, encrypted ones fewer: 143 with eCryptfs.
+/// The maximum length of an escaped name. Longer names are hashed. Most file systems allow 255 bytes, but encrypted
+/// ones allow fewer, such as 143 with eCryptfs.
 const MAX_BYTES: usize = 140;
 
 /// The prefix of a hashed name. No escaped name can start with it.
 const HASH_PREFIX: &str = "%sha256-";
 
-/// Returns the name of a lock's directory, in which everything that is unsafe in a path is escaped. So two names never
-/// collide, and none is hidden or refers to another directory. A long name is hashed, and appears only in the records.
+/// Returns the name of a lock's directory.
+///
+/// Every character that is unsafe in a path is escaped. So two locks never share a directory, and no directory name is
+/// hidden or refers to another directory. A long lock name is replaced by its hash, and is then stored only in the
+/// records.
 pub(crate) fn directory_name(name: &LockName) -> String {
     let name = name.as_str();
     let escaped = match name.strip_prefix('.') {
@@ -69,7 +74,8 @@ impl DirectoryKind {
         }
         let Ok(decoded) = percent_decode_str(directory).decode_utf8() else { return Self::Foreign };
         match LockName::new(decoded) {
-            // Each lock has only one spelling. Any other name is not from this crate.
+            // This crate escapes each lock name in exactly one way. A directory with any other spelling was created by
+            // another program.
             Ok(name) if directory_name(&name) == directory => Self::Lock(name),
             _ => Self::Foreign,
         }

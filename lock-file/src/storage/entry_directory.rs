@@ -15,7 +15,7 @@ use crate::liveness::life_file::Subject;
 use crate::protocol::entry_name::EntryName;
 use crate::protocol::record::Record;
 
-/// The name of this subdirectory of a lock's directory. It is created for the first reader.
+/// The name of the directory of entries, which is inside the lock's directory. It is created for the first reader.
 pub(crate) const ENTRIES: &str = ".claims";
 
 pub(super) struct EntryDirectory<'a> {
@@ -47,7 +47,7 @@ impl<'a> EntryDirectory<'a> {
         Ok(names)
     }
 
-    /// The entry is not synced: no reader survives a crash of the machine.
+    /// Adds an entry, and returns its name. The entry is not synced, because no reader survives a crash of the machine.
     pub(super) fn add(&self, subject: Subject, record: &Record) -> Result<EntryName> {
         let to_error = |errno| io_error("add a file to", &self.root.path().join(&self.path), errno);
         let temporaries = Temporaries::open(self.root)?;
@@ -68,7 +68,8 @@ impl<'a> EntryDirectory<'a> {
         if is_added { Ok(name) } else { Err(to_error(Errno::EEXIST)) }
     }
 
-    /// In a shared directory, another user's entry stays until that user finds it dead.
+    /// Removes an entry, if possible. In a shared directory, this fails for another user's entry, which stays until a
+    /// client of that user finds it dead.
     pub(super) fn remove(&self, name: &EntryName) {
         if let Ok(directory) = self.open() {
             let _ = unlinkat(directory, name.to_string().as_str(), UnlinkatFlags::NoRemoveDir);

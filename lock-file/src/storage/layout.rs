@@ -1,8 +1,10 @@
 //! Keeps clients with different [layouts](Layout) out of each other's directories.
 //!
-//! Neither can read the other's life files, so each would consider the other's holders dead. A native client of any
-//! release creates the directory `.tmp` before it writes anything, and a portable one creates a regular file with that
-//! name. Only one of them can succeed.
+//! Clients with different layouts cannot read each other's life files, so each would consider the other's holders dead.
+//!
+//! The name `.tmp` marks a directory's layout. Before it writes anything else, a native client of any release creates a
+//! directory with that name, and a portable client creates a regular file with that name. Only one of the two can
+//! succeed.
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -14,18 +16,20 @@ use crate::platform::{LAYOUT, Layout};
 
 const MARKER: &str = ".tmp";
 
-/// The directory with life files, and with files that have no final name yet. No lock's directory begins with a dot.
+/// The directory with life files, and with files that have no final name yet. Its name cannot collide with a lock's
+/// directory, since those never begin with a dot.
 pub(crate) const TEMPORARIES: &str = match LAYOUT {
     Layout::Native => MARKER,
     Layout::Portable => ".portable",
 };
 
-/// Refuses a directory of locks that has the other layout.
+/// Fails if `root` has a layout other than this client's.
 pub(crate) fn check(root: &Path) -> Result<()> {
     let (found, system) = match fs::symlink_metadata(root.join(MARKER)) {
         Ok(marker) if marker.is_dir() => (Layout::Native, "Linux"),
         Ok(marker) if marker.is_file() => (Layout::Portable, "macOS"),
-        // The directory is new, or the operation itself will report the problem.
+        // Either the directory is new and has no marker yet, or it has a problem that the caller's operation will
+        // report.
         _ => return Ok(()),
     };
     if found == LAYOUT {

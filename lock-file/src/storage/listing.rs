@@ -1,17 +1,20 @@
-//! Lists a small directory in which clients add a higher file and then remove the lower ones.
+//! Lists a small directory of numbered files, in which clients add a file with a higher number and then remove the
+//! lower ones.
 use lock_core::{Error, ErrorKind, Result};
 
 use crate::platform::LISTS_ATOMICALLY;
 
-/// How often a directory is listed until two listings agree.
+/// How many times a listing is repeated, at most, in search of two consecutive listings that agree.
 const MAX_LISTINGS: usize = 64;
 
-/// Returns a listing that is a snapshot, or on macOS, one that is very unlikely to have missed the highest file.
+/// Lists a directory. On Linux, the result is a snapshot. On macOS it is not, but it is very unlikely to have missed
+/// the highest file.
 pub(super) fn list_consistently<T: PartialEq>(mut list: impl FnMut() -> Result<T>) -> Result<T> {
     if LISTS_ATOMICALLY { list() } else { until_stable(list) }
 }
 
-/// A single listing can miss both a new file and the one that it replaces.
+/// Repeats `list` until two consecutive results agree. A single listing can miss both a new file and the file that it
+/// replaces.
 fn until_stable<T: PartialEq>(mut list: impl FnMut() -> Result<T>) -> Result<T> {
     let mut previous = list()?;
     for _ in 0..MAX_LISTINGS {

@@ -19,18 +19,21 @@ use crate::error::{directory_advice, io_error};
 use crate::platform::{FileSystem, LISTS_ATOMICALLY, file_system, sync_directory};
 use crate::storage::directory_name::DirectoryKind;
 
-/// Opens only directories, and follows no symbolic link, which might lead to a place that others can write.
+/// The flags for opening a directory. They refuse a symbolic link, because it might lead to a place that other users
+/// can write to.
 pub(crate) const DIRECTORY_FLAGS: OFlag =
     OFlag::O_RDONLY.union(OFlag::O_DIRECTORY).union(OFlag::O_NOFOLLOW).union(OFlag::O_CLOEXEC);
 
-/// The mode of a new root directory. Any user who could write to it could break its locks.
+/// The mode of a new root directory. It is private, because any user who could write to the directory could break its
+/// locks.
 const PRIVATE_MODE: u32 = 0o700;
 
 const STICKY: mode_t = 0o1000;
 
 /// The open directory that contains all locks. It has passed the safety checks.
 ///
-/// Each call reopens it, since it may have been renamed or replaced, and other clients would then use the new one.
+/// Each call reopens the directory by its path. The directory may have been renamed or replaced since the last call,
+/// and other clients would then use whichever directory is now at that path.
 #[derive(Debug)]
 pub(crate) struct Root<'a> {
     config: &'a FileConfig,
@@ -72,8 +75,9 @@ impl<'a> Root<'a> {
             );
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
-        // A client detects an incomplete listing by the removal of lower records. That does not work in a shared
-        // directory, where users cannot remove each other's records.
+        // Where listings are not atomic, a client detects that it has missed the highest record by noticing that a
+        // lower record was removed. That does not work in a shared directory, where users cannot remove each other's
+        // records.
         if config.is_shared() && !LISTS_ATOMICALLY {
             let message = "shared=true is not supported on macOS; use one user's directory, or a network service";
             return Err(Error::new(ErrorKind::InvalidConfig, message));
@@ -114,18 +118,22 @@ impl<'a> Root<'a> {
         self.config.is_shared()
     }
 
-    /// Returns the mode for new subdirectories. In a shared directory, they admit the same users as the root.
+    /// Returns the mode for new subdirectories. In a shared directory, subdirectories get the permissions of the root
+    /// directory.
     pub(crate) fn subdirectory_mode(&self) -> Mode {
         if self.is_shared() { Mode::from_bits_truncate(self.mode & SHARED_MODE_BITS) } else { Mode::S_IRWXU }
     }
 
-    /// Returns the mode for new files. In a shared directory, other users have to read them, but never write them.
+    /// Returns the mode for new files. In a shared directory, other users need to read the files, but never to write
+    /// them.
     pub(crate) fn file_mode(&self) -> Mode {
         Mode::from_bits_truncate(if self.is_shared() { 0o644 } else { 0o600 })
     }
 
-    /// Creates the subdirectory `name`, unless it exists. It is first created as `temporary` in `staging`, because the
-    /// umask removes permissions, which have to be restored before other clients can find it.
+    /// Creates the subdirectory `name`, unless it exists.
+    ///
+    /// The umask may remove permissions from a new directory, and they have to be restored before other clients can
+    /// find it. So the directory is created in `staging` under the name `temporary`, given its mode, and then renamed.
     pub(crate) fn create_directory(&self, name: &str, staging: impl AsFd, temporary: &str) -> Result<()> {
         let Err(errno) = self.create_and_rename(name, &staging, temporary) else { return Ok(()) };
         let _ = unlinkat(&staging, temporary, UnlinkatFlags::RemoveDir);
@@ -141,8 +149,8 @@ impl<'a> Root<'a> {
         let created = openat(&staging, temporary, DIRECTORY_FLAGS, Mode::empty())?;
         fchmod(created, mode)?;
         match renameat_with(&staging, temporary, self, name, RenameFlags::NOREPLACE) {
-            // Some file systems lack the flag. A plain rename can replace an empty directory: a client that was about
-            // to use that directory then fails and retries.
+            // Some file systems do not support `NOREPLACE`, so fall back to a plain rename. That can replace an empty
+            // directory, which is harmless: a client that was about to use the replaced directory fails and retries.
             Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOTSUP) => renameat(&staging, temporary, self, name),
             renamed => renamed.map_err(|errno| Errno::from_raw(errno.raw_os_error())),
         }
@@ -155,7 +163,7 @@ impl<'a> Root<'a> {
         let mut found = Vec::new();
         for entry in entries.iter() {
             let entry = entry.map_err(to_error)?;
-            // Some file systems do not report the type.
+            // Some file systems do not report the type, so include entries whose type is unknown.
             if entry.file_type().is_none_or(|kind| kind == Type::Directory) {
                 found.push(DirectoryKind::from_directory(entry.file_name().to_bytes()));
             }
@@ -168,8 +176,8 @@ impl<'a> Root<'a> {
         sync_directory(&self.fd).map_err(|errno| io_error("sync", self.path(), errno))
     }
 
-    /// Makes the directory's own path durable, any part of which may be new. An ancestor that this user cannot open is
-    /// skipped, since this user has not created it.
+    /// Syncs all ancestors of the root directory, because any component of its path may have just been created. An
+    /// ancestor that this user cannot open is skipped, since this user cannot have created it.
     pub(crate) fn sync_ancestors(&self) {
         for parent in self.path().ancestors().skip(1) {
             if let Ok(fd) = open(parent, OFlag::O_DIRECTORY | OFlag::O_CLOEXEC, Mode::empty()) {
@@ -185,8 +193,8 @@ impl AsFd for Root<'_> {
     }
 }
 
-/// Returns the reason if other users can tamper with a directory. The reason never suggests changing the directory,
-/// because the whole system may rely on it.
+/// Fails with a reason if other users can tamper with a directory. The reason never suggests changing the directory's
+/// permissions, because the whole system may rely on them.
 fn check_permissions(found: &FileStat, user: Uid, shared: bool) -> Result<(), String> {
     let owner = found.st_uid;
     let mode = found.st_mode & 0o7777;

@@ -1,4 +1,5 @@
-//! Creates files and directories atomically through temporary names, and sweeps up those of killed processes.
+//! Creates files and directories atomically through temporary names, and removes the temporary files that killed
+//! processes have left behind.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -24,12 +25,14 @@ use crate::storage::root::{DIRECTORY_FLAGS, Root};
 /// The directory with the pipes of waiters.
 const WAITERS: &str = ".waiting";
 
-/// The number of digits for the seconds since the boot in the name of a waiter's pipe.
+/// The name of a waiter's pipe contains its creation time in seconds since boot, padded to this many digits.
 pub(crate) const SECONDS_DIGITS: usize = 11;
 
-/// The age in seconds after which an unused file is removed. No call takes that long, and one that was paused for
-/// longer finds its file gone and fails. So a sweep needs no process IDs, which are reused and differ between
-/// containers.
+/// The age in seconds after which an unused file is removed.
+///
+/// No call normally takes this long. If a call is paused for longer, it finds its file gone and fails, which is safe.
+/// So a sweep can go by age alone, and needs no process IDs. Those would be unreliable, since they are reused and
+/// differ between containers.
 const MAX_AGE_SECS: u64 = 15 * 60;
 
 /// The flags for opening a file to check whether it is in use. They avoid waiting for a FIFO's writer.
@@ -48,7 +51,7 @@ pub(crate) struct Temporaries<'a> {
     root: &'a Root<'a>,
     fd: OwnedFd,
     path: PathBuf,
-    /// The boot ID and a dot, with which each temporary name starts.
+    /// The start of each temporary name: the boot ID and a dot.
     prefix: String,
     /// When the directory was opened, in seconds since boot.
     now: u64,
@@ -67,8 +70,8 @@ impl<'a> Temporaries<'a> {
         Self::open_named(root, TEMPORARIES)
     }
 
-    /// Opens the directory for the pipes of waiters. It is separate, so that its frequent changes do not slow down
-    /// syncs.
+    /// Opens the directory for the pipes of waiters. The pipes have their own directory, so that creating and removing
+    /// them frequently does not slow down syncs.
     pub(crate) fn open_for_waiters(root: &'a Root<'a>) -> Result<Self> {
         Self::open_named(root, WAITERS)
     }
@@ -78,8 +81,8 @@ impl<'a> Temporaries<'a> {
         let mut opened = openat(root, name, DIRECTORY_FLAGS, Mode::empty());
         if matches!(opened, Err(Errno::ENOENT)) {
             layout::reserve(root.path())?;
-            // This directory is created before anything else in the root. So while it is missing, no client has relied
-            // on the root's path being durable.
+            // This directory is created before anything else in the root. Since it is missing, no client has relied on
+            // the root's path being durable yet, and this is the time to sync that path.
             root.sync_ancestors();
             root.create_directory(name, root, &format!("{name}-{:016x}", fastrand::u64(..)))?;
             opened = openat(root, name, DIRECTORY_FLAGS, Mode::empty());
@@ -87,6 +90,7 @@ impl<'a> Temporaries<'a> {
         let fd = match opened {
             Ok(fd) => fd,
             Err(errno) => {
+                // If the cause is that the root has the other layout, report that instead.
                 layout::check(root.path())?;
                 return Err(io_error("open", &path, errno));
             }
@@ -98,7 +102,7 @@ impl<'a> Temporaries<'a> {
         Ok(Self { root, fd, path, prefix: format!("{}.", here.boot), now, offset })
     }
 
-    /// Returns `<boot ID>.<seconds>.<random>`, followed by the clock's offset in a time namespace.
+    /// Returns `<boot ID>.<seconds>.<random>`, followed by the clock's offset if this process is in a time namespace.
     fn new_name(&self) -> String {
         let suffix = self.offset.map(TimeOffset::suffix).unwrap_or_default();
         format!("{}{}.{:016x}{suffix}", self.prefix, self.now, fastrand::u64(..))
@@ -122,8 +126,8 @@ impl<'a> Temporaries<'a> {
         renameat(&self.fd, file.name.as_str(), &directory, alias)
     }
 
-    /// Creates a file that is in use until the returned descriptor is closed. It is renamed to `name` last, so that a
-    /// sweep never finds it unused under that name.
+    /// Creates a file that is in use until the returned descriptor is closed. The file is created under a temporary
+    /// name, and renamed to `name` only once it is in use. So a sweep never finds it unused under `name`.
     pub(crate) fn create_in_use(&self, name: &str, flags: OFlag) -> Result<File> {
         self.create_and_rename(name, flags).map_err(|error| io_error("create", &self.path_of(name), error))
     }
@@ -153,7 +157,8 @@ impl<'a> Temporaries<'a> {
         self.root.create_directory(name, &self.fd, &self.new_name())
     }
 
-    /// Checks that a file can be created and hard-linked. It syncs nothing, because each run of lockctl waits for it.
+    /// Checks that a file can be created and hard-linked. The check syncs nothing, because every run of lockctl has to
+    /// wait for this check.
     pub(crate) fn check_hard_links(&self) -> Result<()> {
         let file = Temporary { directory: self, name: self.new_name() };
         let linked = Temporary { directory: self, name: self.new_name() };
@@ -177,15 +182,16 @@ impl<'a> Temporaries<'a> {
         Ok(names)
     }
 
-    /// Removes a file or an empty directory. Errors are ignored: it belongs to another user, or is already gone.
+    /// Removes a file or an empty directory. Errors are ignored, since they mean that the file belongs to another user
+    /// or is already gone.
     pub(crate) fn remove(&self, name: &str) {
         if unlinkat(&self.fd, name, UnlinkatFlags::NoRemoveDir).is_err() {
             let _ = unlinkat(&self.fd, name, UnlinkatFlags::RemoveDir);
         }
     }
 
-    /// Removes files that killed processes have left behind: those from another boot, and those that are too old and
-    /// not in use.
+    /// Removes files that killed processes have left behind: those that are not in use, and are either too old or from
+    /// another boot.
     pub(crate) fn sweep(&self) {
         for name in self.names().unwrap_or_default() {
             if !self.is_stale(&name) {
@@ -204,8 +210,9 @@ impl<'a> Temporaries<'a> {
         let convert = |theirs: TimeOffset| theirs.convert(time, self.offset.unwrap_or_default()).since_boot().as_secs();
         match TimeOffset::in_name(name) {
             Some(offset) => convert(offset),
-            // The file is from the initial time namespace, or from release 064b90e, which publishes no offset and may
-            // run in this namespace. The later of the two times is the safe one.
+            // Without an offset in the name, there are two possibilities. Either the file is from the initial time
+            // namespace, and its time needs converting. Or it is from release 064b90e, which publishes no offset and
+            // may run in this namespace. Use the later of the two times, so that the file is never removed too early.
             None => seconds.max(convert(TimeOffset::default())),
         }
     }
@@ -213,19 +220,20 @@ impl<'a> Temporaries<'a> {
     /// Returns whether a file is too old or from another boot, according to its name.
     fn is_stale(&self, name: &str) -> bool {
         if let Some(created) = self.creation_time(name) {
-            // The file may have been created after `self.now` was read.
+            // Saturate, because the file may have been created after `self.now` was read.
             let age = self.now.saturating_sub(self.on_own_clock(name, created));
             return age > MAX_AGE_SECS;
         }
         match waiting_since(name) {
-            // A waiter's pipe has no boot ID, so a time in the future counts as another boot. A wrong guess is
-            // harmless, since a sweep keeps any pipe that is in use.
+            // The name of a waiter's pipe has no boot ID, so a time in the future is taken to mean that the pipe is
+            // from another boot. A wrong guess is harmless, since a sweep keeps any pipe that is in use.
             Some(created) => created > self.now || self.now - created > MAX_AGE_SECS,
             None => true,
         }
     }
 
-    /// Returns the seconds in a [`new_name`](Self::new_name) of this boot.
+    /// Returns a file's creation time in seconds since boot, if its name came from [`new_name`](Self::new_name) during
+    /// this boot.
     fn creation_time(&self, name: &str) -> Option<u64> {
         let (seconds, _) = name.strip_prefix(&self.prefix)?.split_once('.')?;
         seconds.parse().ok()
@@ -235,7 +243,7 @@ impl<'a> Temporaries<'a> {
 impl LifeDirectory for Temporaries<'_> {
     fn create_life_file(&self) -> Result<NewLifeFile> {
         let name = self.new_name();
-        // Without `O_CLOEXEC`, so that child processes inherit the file.
+        // Omit `O_CLOEXEC`, so that child processes inherit the file.
         let file = self.create_in_use(&name, OFlag::empty())?;
         Ok(NewLifeFile { path: self.path_of(&name), name, file })
     }

@@ -1,7 +1,9 @@
-//! Stores each watermark as a directory. Its value is the highest number among the names of its files.
+//! Stores each watermark as a directory. The files in that directory have numbers as names, and the highest number is
+//! the watermark's value.
 //!
-//! A client adds a file before it removes lower ones, and never replaces one. So it needs no lock, and no permission on
-//! another user's file. Like the generations of a lock, the files are few enough to be listed by one system call.
+//! A client adds a file before it removes lower ones, and never replaces a file. So the client needs neither a lock nor
+//! permission to modify another user's file. Like the generations of a lock, the files are few enough to be listed by
+//! one system call.
 use std::path::PathBuf;
 
 use lock_core::internal::{parse_watermark, read_text};
@@ -19,7 +21,8 @@ use crate::config::FileConfig;
 use crate::error::io_error;
 use crate::platform::sync_directory;
 
-/// No lock's directory begins with a dot.
+/// The directory that contains all watermarks. Its name cannot collide with a lock's directory, since those never begin
+/// with a dot.
 const WATERMARKS: &str = ".watermarks";
 
 const DIGITS: usize = 16;
@@ -37,12 +40,13 @@ pub(crate) fn raise(config: &FileConfig, name: &LockName, to: u64) -> Result<u64
     let parent = Directory::open_or_create(&root, &temporaries, WATERMARKS)?;
     let mut directory = Directory::open_or_create(&root, &temporaries, &path_of(name))?;
     if directory.highest(name)? < to {
-        // The file contains the name, because a long name is hashed in the path.
+        // Store the watermark's name in the file, because the path contains only a hash if the name is long.
         temporaries.link(&format!("{name}\n"), Durability::Synced, &directory.entries, &file_name(to))?;
     }
     let highest = directory.highest(name)?.max(to);
 
-    // Another client may have created any of these, and not have synced it yet.
+    // Sync all three directories even if this call has changed nothing. Another client may have created the file or one
+    // of its directories without having synced it yet.
     directory.sync()?;
     parent.sync()?;
     root.sync()?;
@@ -57,7 +61,7 @@ pub(crate) fn raise(config: &FileConfig, name: &LockName, to: u64) -> Result<u64
 pub(crate) fn clear(config: &FileConfig, name: &LockName) -> Result<()> {
     let Some(root) = Root::open(config)? else { return Ok(()) };
     let Some(mut directory) = Directory::open(&root, &path_of(name))? else { return Ok(()) };
-    // In ascending order, so that a failure leaves the value unchanged.
+    // Remove the files in ascending order, so that a failure leaves the value unchanged.
     for file in directory.files()? {
         match unlinkat(&directory.entries, file.as_str(), UnlinkatFlags::NoRemoveDir) {
             Ok(()) | Err(Errno::ENOENT) => {}
@@ -70,7 +74,7 @@ pub(crate) fn clear(config: &FileConfig, name: &LockName) -> Result<()> {
         }
     }
     directory.sync()?;
-    // This fails if another client has just added a file.
+    // Removing the directory fails if another client has just added a file, in which case the directory has to stay.
     let _ = unlinkat(&root, path_of(name).as_str(), UnlinkatFlags::RemoveDir);
     Ok(())
 }
@@ -143,7 +147,8 @@ impl Directory {
             let path = self.path.join(&file);
             match read_text(&path) {
                 Ok(text) => return Ok(LockName::new(text.trim_end_matches('\n')).ok()),
-                // Another client has raised the watermark meanwhile.
+                // The file was removed after the listing, because another client has raised the watermark. List the
+                // files again.
                 Err(_) if !self.files()?.contains(&file) => {}
                 Err(error) => return Err(Error::new(ErrorKind::Denied, format!("{}: {error}", path.display()))),
             }

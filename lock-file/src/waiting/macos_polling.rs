@@ -1,7 +1,7 @@
 //! Polls the watched locks, since macOS reports no event when a life file is closed. `linux_events` documents the
 //! interface.
 //!
-//! Without this, a holder would notice a force-release only at its next extension.
+//! Without polling, a holder would notice a force-release only at its next extension.
 use std::time::Duration;
 
 use lock_core::{Claim, Finding, Holder, LockName, Mode, Notice, Result, Watching};
@@ -15,7 +15,8 @@ use crate::waiting::readiness::{self, LifeFile, Readiness, is_in_group};
 /// The interval between the checks of one watch.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// The interval between any two checks, which limits the cost of many watches.
+/// The minimum interval between two checks, across all watches of a backend. It limits the load when there are many
+/// watches.
 const SPACING: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]

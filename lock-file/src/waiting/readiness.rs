@@ -15,12 +15,14 @@ pub(crate) enum Readiness {
     Ready,
     /// The result stays the same until the lock's directory changes, or the blocking claim's processes exit.
     Pending {
-        /// The blocking claim's life file, which reports that exit.
+        /// The life file of the blocking claim, if it was opened. A watch uses it to detect that the claim's processes
+        /// have exited.
         life_file: Option<File>,
     },
 }
 
-/// Whether [`check`] opens the life file of the blocking claim. That costs a file descriptor, so not every watch does.
+/// Whether [`check`] opens the life file of the blocking claim. An open file costs a file descriptor, so some watches
+/// skip it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LifeFile {
     #[cfg_attr(any(target_os = "macos", fencelock_portable), expect(dead_code, reason = "polling needs no file"))]
@@ -62,7 +64,7 @@ fn check_in(directory: &LockDirectory<'_>, claim: &Claim, what: Watching, life_f
                 None => Ok(Readiness::Ready),
             }
         }
-        // The writer's next request creates its intent.
+        // Readers block this writer, and it has no intent yet. Wake it, so that its next request creates one.
         LockState::Shared(..) if claim.may_queue && claim.place.is_none() => Ok(Readiness::Ready),
         LockState::Shared(_, first_reader) => blocked_by(directory, &first_reader.record, life_file),
         LockState::Free(_) => Ok(Readiness::Ready),

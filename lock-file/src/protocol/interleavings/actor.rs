@@ -49,9 +49,9 @@ impl Model {
 
     /// Returns the world before the first step.
     pub(super) fn world(&self) -> World {
-        // The additional actor is the newcomer.
+        // The world has one more actor than the scenario: the newcomer.
         let mut world = World::new(self.scenario.actors.len() + 1);
-        let holders = match self.scenario.initial {
+        let holder_count = match self.scenario.initial {
             Initial::Empty => return world,
             Initial::Free => 0,
             Initial::Held => 1,
@@ -61,7 +61,7 @@ impl Model {
         let free = |token: u64| Record::free(&self.name, Generation(token), Generation(token + 1), &self.clock_id);
         let mut highest = free(0);
         let mut lease = GroupLease::new(Generation(1), world.now());
-        for (actor, token) in (0..holders).zip(1..) {
+        for (actor, token) in (0..holder_count).zip(1..) {
             let role = self.scenario.role(actor);
             let claim = self.claim(actor, role);
             let life = LifeSlot { file: String::new(), slot: grant_slot(actor).try_into().unwrap() };

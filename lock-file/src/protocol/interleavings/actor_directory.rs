@@ -84,7 +84,8 @@ impl ActorDirectory {
         }
     }
 
-    fn trusts_its_read(&self) -> bool {
+    /// Returns whether this actor's mutant skips confirming that the record it has read is still current.
+    fn skips_read_confirmation(&self) -> bool {
         self.is(Mutant::ExtensionTrustsARelinkedRecord) && self.call.get() == Call::Extend
     }
 
@@ -141,7 +142,7 @@ impl Directory for ActorDirectory {
 
     async fn list(&self) -> Result<Vec<Generation>> {
         let has_opened = self.earlier.has_opened.take();
-        if has_opened && self.trusts_its_read() {
+        if has_opened && self.skips_read_confirmation() {
             return Ok(self.earlier.listing.borrow().clone());
         }
         let skips_listing = self.is(Mutant::ListsOnlyOnce) || self.is(Mutant::ReaderKeepsAStaleToken);
@@ -172,8 +173,12 @@ impl Directory for ActorDirectory {
     }
 
     async fn now(&self) -> BootTime {
-        if self.is(Mutant::ExtendsAfterExpiry) && self.earlier.has_extended.take() {
-            return BootTime::from_boot(Duration::ZERO);
+        if self.is(Mutant::ExtendsAfterExpiry) {
+            let has_just_extended = self.earlier.has_extended.take();
+            if has_just_extended {
+                // Report a time before any deadline, so that the extension always seems to be in time.
+                return BootTime::from_boot(Duration::ZERO);
+            }
         }
         self.step(|world| world.now()).await
     }
@@ -230,15 +235,15 @@ impl Directory for ActorDirectory {
     }
 
     async fn extend_deadline(&self, subject: Subject, deadline: BootTime) -> Result<bool> {
-        let own = self.slot(subject);
+        let slot = self.slot(subject);
         let until = deadline.since_boot().as_secs();
         if self.is(Mutant::RemovesTheOldDeadlineFirst) {
-            self.step(|world| world.clear_slot(own)).await;
+            self.step(|world| world.clear_slot(slot)).await;
         }
-        let is_first = self.world.borrow().deadline_of(own).is_none();
-        self.step(|world| world.add_deadline(own, until)).await;
+        let is_first = self.world.borrow().deadline_of(slot).is_none();
+        self.step(|world| world.add_deadline(slot, until)).await;
         if !is_first {
-            self.step(|world| world.remove_other_deadlines(own, until)).await;
+            self.step(|world| world.remove_other_deadlines(slot, until)).await;
         }
         if self.is(Mutant::ExtensionRenewsOtherReaders) {
             self.world.borrow_mut().renew_all(until);
@@ -248,7 +253,8 @@ impl Directory for ActorDirectory {
     }
 
     async fn remove_deadline(&self, subject: Subject) {
-        if !self.is(Mutant::IntentIsLeftBehind) || matches!(subject, Subject::Grant(_)) {
+        let is_left_behind = self.is(Mutant::IntentIsLeftBehind) && matches!(subject, Subject::Intent(_));
+        if !is_left_behind {
             self.step(|world| world.clear_slot(self.slot(subject))).await;
         }
     }
@@ -269,7 +275,7 @@ impl Directory for ActorDirectory {
     async fn is_same_file(&self, generation: Generation, file: &FileId) -> Result<bool> {
         if self.is(Mutant::SkipsThePredecessorCheck)
             || self.is(Mutant::ReaderKeepsAStaleToken)
-            || self.trusts_its_read()
+            || self.skips_read_confirmation()
         {
             return Ok(true);
         }
@@ -299,7 +305,7 @@ impl Directory for ActorDirectory {
 
     async fn remove(&self, mut generation: Generation) {
         if self.is(Mutant::RemovesTheHighestFirst) {
-            // Count down from the record below the actor's own, which is the last in the listing.
+            // The last record in the listing is the actor's own. Remove the others from the highest to the lowest.
             let removals = self.earlier.removals.get();
             generation = *self.earlier.listing.borrow().iter().rev().nth(1 + removals).unwrap();
             self.earlier.removals.set(removals + 1);

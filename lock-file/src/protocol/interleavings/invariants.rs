@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 #[derive(Clone, Default, Hash)]
 pub(super) struct Invariants {
     holders: BTreeMap<usize, HeldLease>,
-    /// Until when each waiting writer blocks new readers.
+    /// For each waiting writer, the tick until which it blocks new readers.
     waiting: BTreeMap<usize, u64>,
     /// The last generation that each actor linked for itself.
     linked: BTreeMap<usize, u64>,
-    /// The last of each actor's linked generations that was force-released.
+    /// For each actor, the last generation that it linked and that was then force-released.
     ended: BTreeMap<usize, u64>,
     pub(super) highest_token: u64,
     pub(super) highest_writer_token: u64,
@@ -28,7 +28,7 @@ pub(super) struct HeldLease {
 #[derive(Clone, Copy, Hash)]
 pub(super) struct CallStart {
     pub(super) ticks: u64,
-    /// The highest token of a conflicting grant.
+    /// The highest token of any earlier grant that conflicts with the actor's mode. A new grant has to exceed it.
     pub(super) above: u64,
     /// Whether the actor is a reader whose grant had ended.
     pub(super) had_ended: bool,
@@ -46,8 +46,8 @@ impl Invariants {
         }
     }
 
-    pub(super) fn check(&mut self, holds: bool, violation: &'static str) {
-        if !holds {
+    pub(super) fn check(&mut self, is_satisfied: bool, violation: &'static str) {
+        if !is_satisfied {
             self.violation = Some(violation);
         }
     }
@@ -55,6 +55,7 @@ impl Invariants {
     /// Records and checks a grant, whose token has to exceed `above`.
     pub(super) fn grant(&mut self, actor: usize, held: HeldLease, above: u64, ticks: u64) {
         self.waiting.remove(&actor);
+        // The actor cannot rely on a grant that has already expired or was force-released.
         if held.until <= ticks || self.ended.get(&actor) == Some(&held.token) {
             return;
         }
@@ -72,7 +73,7 @@ impl Invariants {
     pub(super) fn extend(&mut self, actor: usize, until: u64, ticks: u64) {
         if let Some(held) = self.holders.get(&actor).copied() {
             let extended = HeldLease { until: until.max(held.until), ..held };
-            // An extension keeps its token, so the check for increasing tokens must pass.
+            // An extension keeps its token, so pass a bound that satisfies the check for increasing tokens.
             let above = held.token - 1;
             self.grant(actor, extended, above, ticks);
         }
@@ -105,13 +106,15 @@ impl Invariants {
         self.linked.insert(actor, generation);
     }
 
-    /// Records that a force-release has linked `generation`, which ends the grants below it.
+    /// Records that a force-release has linked `generation`, which ends the grants below it. `is_highest` says whether
+    /// that generation was the highest when it was linked.
     pub(super) fn end_below(&mut self, generation: u64, is_highest: bool) {
         // This also ends grants whose acquire has not returned yet.
         if is_highest {
             self.ended.extend(self.linked.iter().filter(|(_, linked)| **linked < generation));
         }
-        // Readers outlast their generations, so only the highest record ends them.
+        // A reader's grant stays valid when higher generations are linked. So a force-release ends it only if the new
+        // record is the highest.
         self.holders.retain(|_, held| held.token > generation || (held.is_reader && !is_highest));
     }
 

@@ -1,9 +1,12 @@
-//! Explores every interleaving of a few actors' steps, and checks that mutual exclusion holds and tokens increase. The
-//! lock must be free immediately if the actors are killed at any point, and after one TTL if they are paused. Mutants
-//! show that each step is needed: without it, some interleaving breaks the lock.
+//! Explores every interleaving of a few actors' steps, and checks that mutual exclusion holds and tokens increase. If
+//! the actors are killed at any point, the lock must be free immediately. If they are paused, it must be free after one
+//! TTL.
 //!
-//! After each step, *newcomers* try to acquire the lock in a copy of the world: a current writer, and one of release
-//! 064b90e, which lacks shared locks.
+//! Mutants show that each step of the protocol is needed. A mutant omits or alters one step, and some interleaving must
+//! then break the lock.
+//!
+//! After each step, *newcomers* try to acquire the lock in a copy of the world. One newcomer is a writer of the current
+//! release. Another is a writer of release 064b90e, which lacks shared locks.
 
 mod actor;
 mod actor_directory;
@@ -25,7 +28,8 @@ use self::mutant::Mutant;
 use self::scenario::{Call, HeadStart, LONG_TTL, Role, Scenario};
 use self::world::World;
 
-/// Two readers can make each other start over indefinitely, which only their random backoff ends.
+/// The exploration stops following a run after this many retries. Two readers can force each other to retry
+/// indefinitely. In real use their random backoff ends that, but the model has no backoff.
 const MAX_RETRIES: usize = 2;
 
 /// One transition of the model.
@@ -41,7 +45,7 @@ enum Event {
     },
 }
 
-/// A newcomer's attempt, which need not be repeated in an equivalent world.
+/// Identifies a newcomer's attempt to acquire the lock, so that the attempt is not repeated in an equivalent world.
 #[derive(PartialEq, Eq, Hash)]
 struct Probe {
     world_fingerprint: u64,
@@ -148,7 +152,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Returns the violation in the current state, if any. Skips the probes in `probed`, and adds the others to it.
+    /// Returns the violation in the current state, if any. `probed` contains the probes that have already run. They are
+    /// skipped, and each new probe is added.
     fn check(&self, probed: &mut HashSet<Probe>) -> Result<(), &'static str> {
         let world = self.world.borrow();
         if let Some(violation) = world.invariants.violation {

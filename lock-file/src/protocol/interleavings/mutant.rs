@@ -1,4 +1,4 @@
-//! Variants of the protocol that the exploration must find broken.
+//! Flawed variants of the protocol. The exploration must find a violation in each of them.
 
 /// A deliberate flaw in the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(super) enum Mutant {
     IgnoresItsRelease,
     LinksBeforePublishingTheDeadline,
     RemovesTheOldDeadlineFirst,
-    /// A group lease does not hold the lock against an old writer.
+    /// A group lease is stored as already expired, so it does not block a writer of an old release.
     GroupLeaseIsExpired,
     FirstReaderOutFreesTheLock,
     /// A reader's release treats any highest record as its group lease.
@@ -23,15 +23,16 @@ pub(super) enum Mutant {
     ExtensionIgnoresTheHighestRecord,
     ExtensionTrustsARelinkedRecord,
     SharedIsTreatedAsExclusive,
-    /// A reader gives up when another has linked its token.
+    /// A reader gives up when another client has linked the generation that it wanted as its token.
     OutbidReaderGivesUp,
     ShortTtlShortensTheGroup,
     ExtensionRenewsOtherReaders,
-    /// A new group includes the entries of an ended one.
+    /// A new group includes the entries of a group that has ended.
     StaleEntriesAreReused,
-    /// The last reader removes the group lease, and with it the record of the readers' tokens.
+    /// The last reader removes the group lease, so nothing shows which tokens the readers were issued.
     ReaderLeavesNoToken,
-    /// A reader does not confirm its generation, which writers may have used and passed.
+    /// A reader does not confirm that the generation it linked is the highest. Writers may already have used that
+    /// generation and higher ones.
     ReaderKeepsAStaleToken,
     /// A reader sees only its own records.
     ReaderTokensStartAtZero,
@@ -43,7 +44,7 @@ pub(super) enum Mutant {
 }
 
 impl Mutant {
-    /// The mutants of exclusive locks, with a scenario that each breaks.
+    /// The mutants of exclusive locks, each with the name of a scenario in which it causes a violation.
     pub(super) const EXCLUSIVE: [(Self, &str); 11] = [
         (Self::ReadsTheDeadlineBeforeTheClock, "a holder extends while another client acquires"),
         (Self::ListsOnlyOnce, "a client is slow while another continues"),
@@ -58,7 +59,8 @@ impl Mutant {
         (Self::RemovesTheOldDeadlineFirst, "a holder extends while another client acquires"),
     ];
 
-    /// The mutants of shared locks, with a scenario that each breaks, and the violation.
+    /// The mutants of shared locks, each with the name of a scenario in which it causes a violation, and the start of
+    /// that violation's message.
     pub(super) const SHARED: [(Self, &str, &str); 20] = [
         (Self::GroupLeaseIsExpired, "a reader and an old writer acquire", "two hold the lock"),
         (Self::FirstReaderOutFreesTheLock, "one reader stays", "a newcomer gets a held lock"),

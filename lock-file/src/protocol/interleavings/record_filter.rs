@@ -20,7 +20,7 @@ pub(super) struct RecordFilter {
 }
 
 impl RecordFilter {
-    /// Returns a record as the actor understands it.
+    /// Returns the record that the actor sees when it reads `record`.
     pub(super) fn on_read(&self, mut record: Record) -> Record {
         if self.is(Mutant::LinksAHigherTokenDirectly) {
             record.next = record.next.max(Generation(self.above + 1));
@@ -49,7 +49,7 @@ impl RecordFilter {
         record
     }
 
-    /// Returns a record as the actor writes it.
+    /// Returns the record that is actually stored when the actor writes `record`.
     pub(super) fn on_write(&self, record: &Record) -> Record {
         let time_zero = BootTime::from_boot(Duration::ZERO);
         match (GroupLease::from_record(record, time_zero, &record.clock_id), self.mutant) {

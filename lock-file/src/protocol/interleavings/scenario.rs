@@ -1,6 +1,6 @@
 //! The scenarios to explore: an initial state, and the calls of each actor.
 
-/// The TTL of a claim in ticks, unless it is a long one.
+/// The TTL of a claim in ticks. Only a `LongReader` uses `LONG_TTL` instead.
 pub(super) const TTL: u64 = 2;
 pub(super) const LONG_TTL: u64 = 5;
 
@@ -23,7 +23,8 @@ use Call::*;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Role {
     Writer,
-    /// A writer of release 064b90e. It has the same steps, but reads a group lease as an ordinary record.
+    /// A writer of release 064b90e. It runs the same steps as a current writer, but reads a group lease as an ordinary
+    /// record.
     OldWriter,
     Reader,
     LongReader,
@@ -48,7 +49,7 @@ pub(super) struct Scenario {
     pub(super) actors: &'static [&'static [Call]],
     /// The role of each actor. The default is [`Writer`].
     pub(super) roles: &'static [Role],
-    /// How often the clock may tick, at any moment.
+    /// How many times the clock may tick. A tick can happen between any two steps.
     pub(super) ticks: u64,
     /// Whether the first actor may be killed, at any moment.
     pub(super) may_die: bool,
@@ -69,7 +70,7 @@ pub(super) enum Initial {
     Free,
     /// The first actor has been granted the lock.
     Held,
-    /// This many of the first actors are readers that were granted the lock one tick ago.
+    /// With `Shared(n)`, the first `n` actors are readers that were granted the lock one tick ago.
     Shared(usize),
 }
 
@@ -82,8 +83,8 @@ impl Scenario {
 pub(super) fn exclusive() -> Vec<(&'static str, Scenario)> {
     let scenario =
         |initial, ticks, actors| Scenario { initial, actors, roles: &[], ticks, may_die: false, head_starts: &[] };
-    // Actor 0 has found the lock free. Actor 1 was granted it, and was force-released before it removed any record.
-    // Actor 2 was then granted it, and was force-released after it had removed two of three records.
+    // Actor 0 has found the lock free. Actor 1 was granted the lock, and was force-released before it removed any
+    // record. Actor 2 was then granted the lock, and was force-released after it had removed two of three records.
     let half_way = Scenario {
         initial: Initial::Free,
         roles: &[],
@@ -143,7 +144,8 @@ pub(super) fn shared() -> Vec<(&'static str, Scenario)> {
         head_starts: &[WholeCall { actor: 1 }; 4],
         ..new(Free, 0, with_old_writer, &[&[Acquire, Release], &[Acquire, Release, Acquire, Release]])
     };
-    // The writer has found the lock free and is about to link, as is the second reader.
+    // The writer has found the lock free, and is about to link its record. The first reader has then acquired the lock,
+    // and the second reader is also about to link a record.
     let used_name = Scenario {
         head_starts: &[Steps { actor: 2, count: 6 }, WholeCall { actor: 0 }, Steps { actor: 1, count: 16 }],
         ..new(Free, 0, readers_and_writer, &[&[Acquire, Extend], &[Acquire], &[Acquire]])
@@ -170,7 +172,7 @@ pub(super) fn shared() -> Vec<(&'static str, Scenario)> {
     ]
 }
 
-/// Scenarios with too many states for every test run.
+/// Returns the scenarios that have too many states to explore in every test run.
 pub(super) fn large() -> Vec<(&'static str, Scenario)> {
     use Initial::{Free, Shared};
     let readers = &[Reader, Reader];
@@ -178,7 +180,8 @@ pub(super) fn large() -> Vec<(&'static str, Scenario)> {
     let with_old_writer = &[Reader, OldWriter];
     let readers_and_writer = &[Reader, Reader, Writer];
     let readers_and_old_writer = &[Reader, Reader, OldWriter];
-    // The second reader has seen the first, which has since removed its entry and is about to free the lock.
+    // The second reader has seen the first reader's entry. The first reader has since removed its entry and is about to
+    // free the lock.
     let handover = |roles| Scenario {
         head_starts: &[Steps { actor: 1, count: 14 }, Steps { actor: 0, count: 25 }],
         ..new(Shared(1), 0, roles, &[&[Release], &[Acquire], &[Acquire]])

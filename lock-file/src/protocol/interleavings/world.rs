@@ -17,7 +17,7 @@ use crate::protocol::record::Record;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct FileId {
     pub(super) creator: usize,
-    /// How many files its creator had created before.
+    /// How many files `creator` had created before this one.
     sequence: usize,
 }
 
@@ -74,14 +74,14 @@ pub(super) struct World {
     pub(super) ticks: u64,
     /// How many calls have returned.
     pub(super) calls: usize,
-    /// How often readers have retried a call.
+    /// How many times readers have retried a call.
     pub(super) retries: usize,
     pub(super) names: BTreeMap<Name, FileId>,
     files: BTreeMap<FileId, Rc<Record>>,
     actors: Vec<Actor>,
     /// The published deadlines. A slot has two while its deadline is being moved.
     deadlines: BTreeSet<Deadline>,
-    /// The deadline that each slot's own actor has requested.
+    /// For each slot, the deadline that its actor last requested. A mutant may publish a different one.
     requested: BTreeMap<usize, u64>,
     pub(super) invariants: Invariants,
 }
@@ -96,7 +96,7 @@ struct Actor {
     /// How many files it has created.
     files: usize,
     listing: Option<Listing>,
-    /// A bit mask of the uncertain names that its listing includes.
+    /// Selects which of the uncertain names the actor's listing includes, with one bit for each name.
     choice: usize,
     released: bool,
 }
@@ -105,7 +105,9 @@ struct Actor {
 #[derive(Clone, Default, Hash)]
 struct Listing {
     kind: NameKind,
+    /// The names that have existed throughout the listing.
     certain: BTreeSet<Name>,
+    /// The names that were added or removed during the listing.
     uncertain: BTreeSet<Name>,
 }
 
@@ -172,7 +174,7 @@ impl World {
         self.requested.remove(&slot);
     }
 
-    /// Moves the deadlines of all slots, although their actors have not requested it.
+    /// Moves the deadlines of all slots to `until`, without a request from their actors. Only a mutant does this.
     pub(super) fn renew_all(&mut self, until: u64) {
         self.deadlines = self.deadlines.iter().map(|deadline| Deadline { slot: deadline.slot, until }).collect();
     }
@@ -188,7 +190,7 @@ impl World {
         latest.max(self.ticks)
     }
 
-    /// Kills an actor: the kernel removes its deadlines, and it no longer relies on its lease.
+    /// Kills an actor: the kernel removes its deadlines, and the actor no longer relies on its lease.
     pub(super) fn kill(&mut self, actor: usize) {
         self.clear_slot(grant_slot(actor));
         self.clear_slot(intent_slot(actor));
@@ -233,7 +235,8 @@ impl World {
         self.actors[actor].history = hasher.finish();
     }
 
-    /// Resets an actor's history for a retry, which does not depend on the results in earlier rounds.
+    /// Resets an actor's history to what it was before the retry loop. A retry does not depend on the results of
+    /// earlier rounds, so states that differ only in those results are equivalent.
     pub(super) fn begin_round(&mut self, actor: usize, round: usize) {
         let own = &mut self.actors[actor];
         if round == 0 {

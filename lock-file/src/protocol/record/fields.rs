@@ -13,12 +13,17 @@ use crate::protocol::generation::Generation;
 pub(crate) struct Record {
     pub(crate) name: LockName,
     pub(crate) generation: Generation,
-    /// The only generation that may follow. Usually the next one, but a record may skip some for a higher token.
+    /// The only generation that may follow this record. It is usually `generation + 1`, but is higher if a claim needs
+    /// a higher token.
     pub(crate) next: Generation,
     /// The last token that may be issued without another sync. After a reboot, tokens continue above it.
     pub(crate) reserved: Generation,
-    /// Whether the reservation up to `reserved` is known to be durable. In a reader's entry, whether the reader was
-    /// granted its token. Stored as the line `lasts`.
+    /// The meaning depends on the kind of record:
+    ///
+    /// - In a generation's record: whether the reservation up to `reserved` is known to be durable.
+    /// - In a reader's entry: whether the reader was granted its token.
+    ///
+    /// The flag is stored in the line `lasts`.
     pub(crate) is_confirmed: bool,
     pub(crate) clock_id: ClockId,
     /// `None` if the record was free from the start.
@@ -42,7 +47,8 @@ impl Record {
     /// Returns the record that follows this one, still without a grant.
     pub(crate) fn successor(&self, clock_id: &ClockId) -> Self {
         let is_same_boot = self.clock_id.boot == clock_id.boot;
-        // A reboot may have lost the records since the last sync, although their tokens were issued.
+        // A reboot may have lost the records since the last sync, although their tokens were issued. So after a reboot,
+        // skip all reserved tokens.
         let generation = if is_same_boot { self.next } else { self.next.max(self.reserved.next()) };
         let is_reserved = is_same_boot && self.is_confirmed && generation <= self.reserved;
 
@@ -57,7 +63,7 @@ impl Record {
         !self.is_confirmed
     }
 
-    /// Adds a grant to `claim`, which expires `claim.ttl` after `now` unless it is extended.
+    /// Returns this record with a grant for `claim`. The grant expires at `now + claim.ttl` unless it is extended.
     pub(crate) fn with_grant(self, claim: &Claim, now: BootTime, life: LifeSlot) -> Self {
         let grant = StoredGrant {
             owner: claim.owner,
@@ -70,7 +76,7 @@ impl Record {
         Self { grant: Some(grant), ..self }
     }
 
-    /// Returns a record without a grant, which `next` may follow immediately.
+    /// Returns a record without a grant. Its successor has the generation `next`, and may be linked immediately.
     pub(crate) fn free(name: &LockName, generation: Generation, next: Generation, clock_id: &ClockId) -> Self {
         Self {
             name: name.clone(),
@@ -83,10 +89,11 @@ impl Record {
         }
     }
 
-    /// Returns a free record that stands in for one that a machine crash has torn.
+    /// Returns a free record to use in place of a torn record, which is one that a machine crash has left incomplete.
     pub(crate) fn lost(name: &LockName, generation: Generation, clock_id: &ClockId) -> Self {
         let mut lost = Self::free(name, generation, generation.next(), clock_id);
-        // The torn record's reserved range began at or below `generation`, so it cannot extend beyond this.
+        // The torn record's reserved range began at or below `generation`, so it ends no later than a range that begins
+        // at `generation`.
         lost.reserved = generation.last_reserved();
         lost
     }

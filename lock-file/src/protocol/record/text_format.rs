@@ -1,8 +1,10 @@
 //! The stored form of a record: one `key value` pair per line, and a final checksum.
 //!
-//! A record is complete before it is linked. Only two digits change in place, and the checksum omits them: `held` from
-//! 1 to 0, and `lasts` from 0 to 1. So only a machine crash can tear a record, and only one that skipped its sync
-//! because its token was already reserved.
+//! A record is complete before it is linked. Afterwards, only two digits change: `held` from 1 to 0, and `lasts` from 0
+//! to 1. The checksum omits both.
+//!
+//! So a record can be torn (incomplete) only after a machine crash, and only if it was not synced. A record skips its
+//! sync when its token is already reserved.
 
 use std::fmt;
 use std::str::FromStr;
@@ -77,8 +79,8 @@ impl Record {
 
     /// Parses the result of [`to_text`](Self::to_text).
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Damage> {
-        // Checked first: a newer format may have another encoding or checksum, and a record that is mistaken for a torn
-        // one can be treated as free after a reboot.
+        // Check the version first. A newer format may have another encoding or checksum, so the checks below could
+        // mistake its record for a torn one. After a reboot, a torn record can be treated as free.
         if has_unknown_version(bytes) {
             return Err(Damage::NewerFormat);
         }
@@ -172,7 +174,7 @@ impl<'a> LineParser<'a> {
     fn record(mut self) -> Option<Record> {
         let held = self.flag("held")?;
 
-        // Earlier releases synced every record, and so wrote no reservation.
+        // Earlier releases synced every record, so they reserved no tokens and wrote neither `lasts` nor `reserved`.
         let has_reservation = !self.rest.starts_with("name ");
         let mut is_confirmed = false;
         let mut reserved = None;

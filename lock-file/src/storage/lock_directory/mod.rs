@@ -35,15 +35,18 @@ use crate::storage::temporaries::{self, Durability, Temporaries};
 /// A buffer of this size reads a typical record in one system call.
 const TYPICAL_RECORD_BYTES: usize = 1024;
 
-/// A hard link to the last record that was synced. Later records need no sync: if a crash tears one of them, this
-/// record shows that it is from an earlier boot. A shared directory has no such link, since other users could not
-/// replace it.
+/// A hard link to the last record that was synced.
+///
+/// Thanks to this link, later records need no sync. If a crash tears a later record, the linked record has the boot ID
+/// of an earlier boot, which shows that the torn record's holder is gone.
+///
+/// A shared directory has no such link, since one user could not replace a link that another user has created.
 const SYNCED: &str = ".synced";
 
-/// How often the backoff doubles, at most.
+/// The maximum number of times that the backoff doubles.
 const MAX_DOUBLINGS: usize = 10;
 
-/// What a file that should be a record contains.
+/// The content of a record's file: the record, or the reason why it cannot be parsed.
 type Content = Result<Record, Damage>;
 
 /// The directory of one lock on disk.
@@ -51,8 +54,9 @@ type Content = Result<Record, Damage>;
 pub(crate) struct LockDirectory<'a> {
     root: &'a Root<'a>,
     name: String,
-    /// Rewound for each listing.
+    /// The open directory, which is rewound for each listing.
     handle: RefCell<Dir>,
+    /// When the current attempt began. `back_off` uses this to measure how long the attempt took.
     round_started: Cell<Option<BootTime>>,
 }
 
@@ -99,7 +103,8 @@ impl<'a> LockDirectory<'a> {
             Ok(file) => return Ok(Some(File::from(file))),
             Err(errno) => errno,
         };
-        // A live holder with the other layout has its file elsewhere.
+        // A holder with the other layout keeps its life file in a different directory. Check the layout, so that such a
+        // holder is not mistaken for a dead one.
         layout::check(self.root.path())?;
         if errno == Errno::ENOENT { Ok(None) } else { Err(io_error("open", path, errno)) }
     }
@@ -118,7 +123,8 @@ impl<'a> LockDirectory<'a> {
         }
     }
 
-    /// Reads the record of `generation`. Only an I/O error fails the call: damage is a property of the content.
+    /// Reads the record of `generation`. The outer `Result` reports an I/O error. A damaged record is reported inside
+    /// the `Content`.
     fn read_generation(&self, file: &File, generation: Generation) -> Result<Content> {
         let mut content =
             self.read_content(file).map_err(|error| io_error("read", &self.path_of(generation), error))?;
@@ -149,7 +155,8 @@ impl<'a> LockDirectory<'a> {
         Ok(record)
     }
 
-    /// Returns a free record for a torn one, if [`SYNCED`] shows that it is from an earlier boot of this machine.
+    /// Returns a free record to use in place of a torn one, if [`SYNCED`] shows that the torn record is from an earlier
+    /// boot of this machine.
     fn recover_torn_record(&self, generation: Generation) -> Option<Record> {
         let Ok(Some(file)) = self.open_named(SYNCED, OFlag::O_RDONLY) else { return None };
         let content = self.read_content(&file).ok()?;
@@ -199,7 +206,8 @@ impl Directory for LockDirectory<'_> {
 
     async fn link(&self, record: &Record) -> Result<bool> {
         let temporaries = Temporaries::open(self.root)?;
-        // A shared directory has no `SYNCED` link with which to recover from a torn record.
+        // A shared directory has no `SYNCED` link with which to recover from a torn record, so every record in it is
+        // synced.
         let durability =
             if record.needs_sync() || self.root.is_shared() { Durability::Synced } else { Durability::Buffered };
         temporaries.link(&record.to_text(), durability, &*self.handle.borrow(), &record.generation.file_name())
@@ -223,7 +231,8 @@ impl Directory for LockDirectory<'_> {
         let Some(file) = self.open_life_file_at(&path)? else { return Ok(None) };
         let deadline = life.deadline(&file, &path)?;
         if deadline.is_none() && !is_in_use(&file) {
-            // An unused life file is never used again. In a shared directory, only its owner can remove it.
+            // Once no process has a life file open, it is never used again, so remove it. In a shared directory, this
+            // succeeds only if this user owns the file.
             let _ = fs::remove_file(path);
         }
         Ok(deadline)
@@ -244,9 +253,11 @@ impl Directory for LockDirectory<'_> {
         }
         // This write needs no sync, since no holder survives a machine crash.
         let marked = file.write_all_at(FREE, HELD_OFFSET as u64);
-        // Remove the deadline last, or another client could remove the record before it is marked.
+        // Remove the deadline only after the write. Otherwise another client could acquire the lock and remove the
+        // record before it is marked as free.
         let is_deadline_removed = life_file::remove_deadline(Subject::Grant(owner).within(self.root.path()));
-        // Either step frees the lock. If a full disk refuses even the write in place, watchers are merely not notified.
+        // Either step alone frees the lock, so fail only if both have failed. A full disk may refuse even an in-place
+        // write. The only consequence is that watchers are not notified.
         if let Err(error) = marked
             && !is_deadline_removed
         {
@@ -264,14 +275,16 @@ impl Directory for LockDirectory<'_> {
     }
 
     async fn reserve_tokens(&self, generation: Generation, scope: SyncScope) -> Result<()> {
-        // Later records may skip their sync only if `SYNCED` is up to date. A shared directory syncs every record.
+        // Confirming this record lets later records skip their sync, which is safe only if `SYNCED` links to this
+        // record. A shared directory needs no such link, because every record in it is synced.
         let mut may_confirm = true;
         if !self.root.is_shared() {
             let temporaries = Temporaries::open(self.root)?;
             may_confirm = temporaries.alias(&*self.handle.borrow(), &generation.file_name(), SYNCED).is_ok();
         }
         self.sync(scope).await?;
-        // If the write fails, the next record is synced too. If the record is gone, a higher one has replaced it.
+        // Confirming is optional. If the write fails, the only consequence is that the next record is synced too. If
+        // the record is gone, a higher one has already replaced it.
         if may_confirm && let Some(file) = self.open_file(generation, OFlag::O_RDWR)? {
             let _ = file.write_all_at(CONFIRMED, CONFIRMED_OFFSET as u64);
         }
@@ -315,7 +328,8 @@ impl Directory for LockDirectory<'_> {
 
     #[expect(clippy::disallowed_methods, reason = "these calls run where they may block")]
     fn back_off(&self, round: usize, limit: Duration) {
-        // The unit is the last round's duration, which depends on whether it has waited for the disk.
+        // The backoff is random, up to a multiple of the previous round's duration. A fixed unit would not fit, because
+        // that duration depends on whether the round had to wait for the disk.
         if round > 0
             && let Some(started) = self.round_started.get()
         {

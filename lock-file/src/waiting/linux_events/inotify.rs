@@ -20,17 +20,17 @@ const CHANGES: WatchMask = WatchMask::CREATE
     .union(WatchMask::ONLYDIR)
     .union(WatchMask::DONT_FOLLOW);
 
-/// The size of the buffer for a few hundred events. Further events wait in the kernel's queue.
+/// The size of the read buffer, which has room for a few hundred events. Further events wait in the kernel's queue.
 const BUFFER_BYTES: usize = 4096;
 
-/// Reports changes in directories. One inotify instance serves all of them, since a user may have only 128 on the whole
-/// machine.
+/// Reports changes in directories. One inotify instance serves all directories, since by default a user can have only
+/// 128 instances on the whole machine.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     stream: Mutex<Option<Arc<Stream>>>,
 }
 
-/// An inotify instance. It lives as long as its backend, since the kernel takes milliseconds to close one.
+/// An inotify instance. It lives as long as its backend, since the kernel takes milliseconds to close an instance.
 #[derive(Debug)]
 struct Stream {
     watches: Watches,
@@ -60,7 +60,7 @@ impl Changes {
     /// Watches a directory from now on. Must be called within a runtime that has I/O enabled.
     pub(crate) fn subscribe(&self, directory: &Path) -> io::Result<Subscription> {
         let mut current = lock(&self.stream);
-        // The reader task ends with its runtime, and a new instance is then needed.
+        // The reader task ends when its runtime shuts down. In that case, discard the instance and open a new one.
         current.take_if(|stream| stream.reader.is_finished());
         let stream = match &*current {
             Some(stream) => Arc::clone(stream),
@@ -71,8 +71,8 @@ impl Changes {
             }
         };
 
-        // Other subscribers may share the descriptor. So the kernel's watch and its count change under one lock, both
-        // here and on drop.
+        // Other subscribers may share the descriptor. So hold the `watched` mutex while changing both the kernel's
+        // watch and the subscriber count. `Subscription::drop` does the same.
         let mut watched = lock(&stream.watched);
         let descriptor = stream.watches.clone().add(directory, CHANGES)?;
         let watch = watched
@@ -150,7 +150,7 @@ impl Drop for Subscription {
         watch.subscribers -= 1;
         if watch.subscribers == 0 {
             watched.remove(&self.descriptor);
-            // This fails if the directory is gone, and its watch with it.
+            // This fails if the directory was removed, but then the kernel has already removed the watch.
             let _ = self.stream.watches.clone().remove(self.descriptor.clone());
         }
     }

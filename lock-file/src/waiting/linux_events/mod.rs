@@ -1,4 +1,5 @@
-//! Waits for events of Linux: inotify reports changes, and a FIFO reports that its process has exited.
+//! Waits for kernel events on Linux. inotify reports changes in a lock's directory, and the end of file on a FIFO
+//! reports that the process that kept it open has exited.
 
 mod inotify;
 mod queue;
@@ -26,11 +27,11 @@ use crate::storage::root::Root;
 use crate::storage::temporaries::Temporaries;
 use crate::waiting::readiness::{self, LifeFile, Readiness, is_in_group};
 
-/// How long a waiter may take to acquire the lock after leaving the queue. After that, the next waiter assumes that it
-/// has given up or was killed.
+/// How long a waiter may take to acquire the lock after leaving the queue. After that, the next waiter assumes that its
+/// predecessor has given up or was killed.
 const HANDOVER_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// How often an observer checks whether a lock's first acquisition has created its directory.
+/// How often `wait_for_other_holder` checks whether a lock's directory exists yet. The first acquire creates it.
 const MISSING_DIRECTORY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The minimum time between a reader's checks for a force-release.
@@ -45,7 +46,8 @@ enum Queuing {
     NoPlace,
 }
 
-/// Whether another waiter is about to acquire the lock, so that it is not really available if it is found free.
+/// Whether another waiter is about to acquire the lock. If so, a watch that finds the lock free gives that waiter time
+/// to acquire it, instead of returning immediately.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Handover {
     None,
@@ -60,7 +62,7 @@ struct Checked {
     entries: Option<Subscription>,
 }
 
-/// A subscription to a lock, and the state of the lock just after it began.
+/// A subscription to a lock's directory, and the state of the lock just after subscribing.
 struct Observation {
     subscription: Subscription,
     readiness: Readiness,
@@ -106,7 +108,8 @@ impl Watcher {
         if claim.mode != Mode::Shared {
             return self.wait_in_queue(claim).await;
         }
-        // Readers do not queue: they all wake together, and a queued reader would block the writer that it waits for.
+        // Readers do not queue, for two reasons. They can all acquire the lock together, so they should all wake
+        // together. And a reader that waits for a writer would block that writer if it were ahead of it in the queue.
         let permit = queue::reserve_files();
         let life_file = if permit.is_some() { LifeFile::Open } else { LifeFile::Skip };
         self.watch_lock(claim, what, life_file, Handover::None).await
@@ -144,7 +147,8 @@ impl Watcher {
         let name = claim.name.clone();
         let changes = Arc::clone(&self.changes);
         let subscription = self.executor.run(None, move |locks| subscribe_to_lock(&changes, locks, &name)).await?;
-        // A lock without a directory has no grant.
+        // A lock without a directory is not held. So a waiter can acquire it and a holder has lost it, and either watch
+        // returns.
         let Some(mut records) = subscription else { return Ok(()) };
         let mut entries: Option<Subscription> = None;
         let is_holding_reader = claim.mode == Mode::Shared && what == Watching::Grant;
@@ -154,10 +158,10 @@ impl Watcher {
             let checked = self.check(claim, what, life_file, entries).await?;
             entries = checked.entries;
             match checked.readiness {
-                Readiness::Pending { life_file: blocker } => tokio::select! {
+                Readiness::Pending { life_file: blocker_life_file } => tokio::select! {
                     result = self.changed(&mut records, reader_token, &claim.name) => result?,
                     Some(()) = OptionFuture::from(entries.as_mut().map(Subscription::changed)) => {}
-                    () = closed(blocker) => {}
+                    () = closed(blocker_life_file) => {}
                 },
                 Readiness::Ready if handover == Handover::ToPredecessor => {
                     let _ = timeout(HANDOVER_TIMEOUT, records.changed()).await;
@@ -180,7 +184,8 @@ impl Watcher {
         let changes = Arc::clone(&self.changes);
         let check = move |locks: &Locks| {
             if entries.is_none() && what == Watching::Turn {
-                // This fails until the first reader creates the directory, which triggers another check.
+                // Subscribing fails until the first reader creates the directory of entries. That creation is a change
+                // in the lock's directory, so it triggers another check, which subscribes again.
                 entries = changes.subscribe(&directory_of(locks, &claim.name).join(ENTRIES)).ok();
             }
             let readiness = readiness::check(locks, &claim, what, life_file)?;
@@ -189,19 +194,20 @@ impl Watcher {
         self.executor.run(None, check).await
     }
 
-    /// Returns when the lock's directory has changed. For a reader with `token`, it ignores changes after which the
-    /// group lease still includes that token.
+    /// Returns when the lock's directory has changed. `reader_token` is set for a reader that holds the lock. A change
+    /// is then ignored if the group lease still includes that token.
     ///
-    /// Every reader that joins wakes all others, so this check is cheap and rate-limited.
+    /// Every reader that joins wakes all other readers. To limit the load, the check of the group lease lists no
+    /// entries, and runs at most once per `GROUP_CHECK_INTERVAL`.
     async fn changed(
         &self,
         subscription: &mut Subscription,
-        token: Option<FencingToken>,
+        reader_token: Option<FencingToken>,
         name: &LockName,
     ) -> Result<()> {
         loop {
             subscription.changed().await;
-            let Some(token) = token else { return Ok(()) };
+            let Some(token) = reader_token else { return Ok(()) };
             let name = name.clone();
             if !self.executor.run(None, move |locks| is_in_group(locks, &name, token)).await? {
                 return Ok(());
@@ -210,8 +216,10 @@ impl Watcher {
         }
     }
 
-    /// Returns when the lock's directory has changed, or the processes of its holder have exited.
+    /// Returns immediately if the lock's holder is no longer `last_holder`. Otherwise returns when the lock's directory
+    /// has changed, or the holder's processes have exited.
     pub(crate) async fn wait_for_other_holder(&self, name: &LockName, last_holder: Option<&Holder>) -> Result<()> {
+        // This claim never acquires the lock. It only lets `readiness::check` open the holder's life file.
         let claim = Claim::new(name.clone(), Duration::ZERO);
         let changes = Arc::clone(&self.changes);
         let observe = move |locks: &Locks| {
@@ -227,7 +235,9 @@ impl Watcher {
             }
         };
 
-        if holder.as_ref().map(|holder| &holder.owner) != last_holder.map(|last_holder| &last_holder.owner) {
+        let current_owner = holder.as_ref().map(|holder| &holder.owner);
+        let last_owner = last_holder.map(|last_holder| &last_holder.owner);
+        if current_owner != last_owner {
             return Ok(());
         }
         let life_file = match readiness {
@@ -276,7 +286,7 @@ fn directory_of(locks: &Locks, name: &LockName) -> PathBuf {
     locks.config.directory().join(directory_name(name))
 }
 
-/// Returns when all writers have closed `pipe`. Never returns if there is no usable pipe.
+/// Returns when no process has `pipe` open for writing any more. Never returns if there is no usable pipe.
 async fn closed(pipe: Option<File>) {
     let Some(file) = pipe else { return pending().await };
     let Ok(receiver) = pipe::Receiver::from_file(file) else { return pending().await };

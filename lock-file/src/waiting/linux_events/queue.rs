@@ -15,7 +15,8 @@ use crate::storage::temporaries::{SECONDS_DIGITS, Temporaries};
 /// watch their lock's directory instead.
 static PLACES: PerProcess<Semaphore> = PerProcess::new(|_| Semaphore::new(64));
 
-/// Permits one more waiter to keep pipes open, unless this process has too many.
+/// Returns a permit for one more waiter to keep pipes open, or `None` if this process already has too many such
+/// waiters.
 pub(crate) fn reserve_files() -> Option<SemaphorePermit<'static>> {
     PLACES.get().try_acquire().ok()
 }
@@ -23,7 +24,8 @@ pub(crate) fn reserve_files() -> Option<SemaphorePermit<'static>> {
 /// A claim's place among the waiters for one lock, across all processes.
 ///
 /// Only the first waiter watches the lock, and each other waiter watches its predecessor. So a release wakes two
-/// waiters instead of all. This guarantees no order: any client that finds the lock free can acquire it.
+/// waiters instead of all. The queue does not guarantee the order of grants: any client that finds the lock free can
+/// acquire it.
 ///
 /// A place is a pipe that its process keeps open, so the next waiter is notified even if that process is killed.
 #[derive(Debug)]
@@ -47,7 +49,7 @@ impl QueuePlace {
         Ok(Some(Self { path: pipes.path_of(&name), name, _pipe: pipe, _permit: permit }))
     }
 
-    /// Opens the pipe of the nearest live waiter ahead. Returns `None` for the first in the queue.
+    /// Opens the pipe of the nearest live waiter ahead. Returns `None` if this place is the first in the queue.
     pub(crate) fn predecessor_pipe(&self, pipes: &Temporaries<'_>) -> Result<Option<File>> {
         let queue_prefix = self.name.rfind('.').map_or("", |dot| &self.name[..=dot]);
         let mut ahead = pipes.names()?;
@@ -56,7 +58,8 @@ impl QueuePlace {
         while let Some(name) = ahead.pop() {
             match pipes.open_for_probe(&name) {
                 Some(pipe) if is_in_use(&pipe) => return Ok(Some(pipe)),
-                // The waiter was killed. In a shared directory, only the pipe's owner can remove it.
+                // No process has the pipe open, so its waiter is gone. In a shared directory, the removal succeeds only
+                // if this user owns the pipe.
                 Some(_) => pipes.remove(&name),
                 None => {}
             }
@@ -69,7 +72,9 @@ impl QueuePlace {
 impl Drop for QueuePlace {
     fn drop(&mut self) {
         let path = std::mem::take(&mut self.path);
-        let remove = |path: &Path| drop(fs::remove_file(path));
+        let remove = |path: &Path| {
+            let _ = fs::remove_file(path);
+        };
         match Handle::try_current() {
             Ok(runtime) => drop(runtime.spawn_blocking(move || remove(&path))),
             Err(_) => remove(&path),
