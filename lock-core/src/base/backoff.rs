@@ -1,7 +1,8 @@
 //! Exponential backoff. The caller supplies the random numbers, so that a test can choose them.
 use std::time::Duration;
 
-/// The shortest backoff after a hint that brought no change. Without it, a watch that always returns would busy-loop.
+/// The shortest backoff after a hint that turned out to be wrong. Without this backoff, a watch that always returns
+/// immediately would cause a busy loop.
 pub(crate) const HINT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// A delay that doubles up to a limit.
@@ -39,7 +40,8 @@ impl Backoff {
     }
 }
 
-/// Returns between half of `delay` and all of it, so that clients do not retry in step. `random` is in `0.0..1.0`.
+/// Returns a duration between `delay / 2` and `delay`, so that clients do not all retry at the same time. `random` is
+/// in `0.0..1.0`.
 pub fn jitter(delay: Duration, random: f32) -> Duration {
     delay / 2 + delay.mul_f32(random / 2.0)
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DurationError {
-    /// It has the unit `M`.
+    /// The text uses the unit `M`, which could mean minutes or months.
     #[error("the unit M is ambiguous: write m for minutes, as in \"5m\", or spell out months")]
     Ambiguous,
-    /// It is malformed or out of range.
+    /// The text is malformed or out of range.
     #[error("expected seconds, or a duration such as \"500ms\" or \"30s\"")]
     Invalid,
 }
@@ -23,16 +23,16 @@ pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     if let Ok(seconds) = rest.parse() {
         return Duration::try_from_secs_f64(seconds).map_err(|_| DurationError::Invalid);
     }
-    // The terms are added here because humantime can panic when their sum overflows.
+    // Parse each term separately and add them up here, because humantime can panic when the sum overflows.
     let mut total = Duration::ZERO;
     loop {
         let unit_start = rest.find(char::is_alphabetic).ok_or(DurationError::Invalid)?;
-        let (number, tail) = rest.split_at(unit_start);
-        let unit_end = tail.find(|c: char| !c.is_alphabetic()).unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(unit_end);
+        let (number, after_number) = rest.split_at(unit_start);
+        let unit_end = after_number.find(|c: char| !c.is_alphabetic()).unwrap_or(after_number.len());
+        let (unit, tail) = after_number.split_at(unit_end);
         let term = format!("{number}{}", unit.to_ascii_lowercase());
-        let term = humantime::parse_duration(&term).map_err(|_| DurationError::Invalid)?;
-        total = total.checked_add(term).ok_or(DurationError::Invalid)?;
+        let duration = humantime::parse_duration(&term).map_err(|_| DurationError::Invalid)?;
+        total = total.checked_add(duration).ok_or(DurationError::Invalid)?;
         if unit == "M" {
             return Err(DurationError::Ambiguous);
         }

@@ -1,4 +1,4 @@
-//! A test helper. lock-file has a link to this file.
+//! A helper for tests that fork. lock-file uses this file too, through a symbolic link.
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::{Command, exit};
 
@@ -6,10 +6,10 @@ use fork::{Fork, fork, waitpid};
 
 const IS_ALONE: &str = "LOCK_TEST_IS_ALONE";
 
-/// Forks while the result of `hold` exists, and checks that `work` completes in the child.
+/// Calls `hold`, and forks while its result is still alive. Then checks that `work` completes in the child.
 ///
-/// It first runs `test` again in a separate process, since the child would inherit the mutexes and files of the other
-/// tests too.
+/// `test` is a filter that selects only the calling test. That test is run again, alone in a separate process, and the
+/// fork happens there. Otherwise the child would also inherit the mutexes and files of the other tests.
 pub(crate) fn check<G>(test: &str, hold: impl FnOnce() -> G, work: impl FnOnce()) {
     if std::env::var_os(IS_ALONE).is_none() {
         let output = Command::new(std::env::current_exe().unwrap()).arg(test).env(IS_ALONE, "1").output().unwrap();

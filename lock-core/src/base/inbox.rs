@@ -1,7 +1,7 @@
 //! Passes new tasks and wake-ups to the client's dedicated thread, in order.
 //!
 //! tokio makes a system call for each task that another thread spawns or wakes, even if the runtime is awake. The inbox
-//! needs one only when its own task is idle.
+//! needs a system call only when the task that drains the inbox is idle.
 use std::collections::VecDeque;
 use std::fmt;
 use std::future::poll_fn;
@@ -11,10 +11,11 @@ use std::task::{Poll, Waker};
 
 use super::mutex::lock;
 
-/// How many jobs run at a time. The server then works on their requests while the next ones run.
+/// How many jobs the inbox's task starts before it yields. Their requests are then sent, and the server works on those
+/// while the next jobs run.
 const TURN_SIZE: usize = 32;
 
-/// The most capacity that remains after a burst.
+/// After a burst, the queue's capacity shrinks to at most this many jobs.
 const IDLE_CAPACITY: usize = 1024;
 
 pub(crate) type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -28,7 +29,7 @@ pub(crate) struct Inbox {
 #[derive(Default)]
 struct Queue {
     jobs: VecDeque<Job>,
-    /// Set while the inbox's task is idle.
+    /// The waker of the inbox's task, while that task is idle.
     idle: Option<Waker>,
 }
 
@@ -37,11 +38,11 @@ enum Job {
     Wake(Waker),
 }
 
-/// Drops the tasks that have not started, so that their callers get an error.
+/// Closes the inbox when it is dropped. That drops the tasks that have not started, so that their callers get an error.
 struct CloseOnDrop(Arc<Inbox>);
 
 impl Inbox {
-    /// Opens the inbox, and returns its task. Dropping that closes it.
+    /// Opens the inbox, and returns the task that drains it. Dropping that task closes the inbox.
     pub(crate) fn open(self: &Arc<Self>) -> impl Future<Output = ()> + Send + use<> {
         *lock(&self.queue) = Some(Queue::default());
         let inbox = CloseOnDrop(Arc::clone(self));
@@ -58,7 +59,9 @@ impl Inbox {
             }
             for job in turn.drain(..) {
                 match job {
-                    Job::Spawn(task) => drop(tokio::spawn(task)),
+                    Job::Spawn(task) => {
+                        tokio::spawn(task);
+                    }
                     Job::Wake(waker) => waker.wake(),
                 }
             }
@@ -66,7 +69,7 @@ impl Inbox {
         })
     }
 
-    /// Queues `task`, or returns it if the inbox is closed.
+    /// Queues `task`. If the inbox is closed, returns the task as the error.
     pub(crate) fn spawn(&self, task: Task) -> Result<(), Task> {
         self.push(task, Job::Spawn)
     }
@@ -107,7 +110,8 @@ impl Inbox {
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         let queue = lock(&self.0.queue).take();
-        // After the mutex is unlocked, since a dropped keeper wakes others.
+        // Drop the queue only after the mutex is unlocked. Dropping a keeper wakes other keepers, which locks the mutex
+        // again.
         drop(queue);
     }
 }

@@ -1,14 +1,14 @@
 //! Detects that a client or a lease is a copy in a forked child.
 //!
-//! Each acquire and release checks that, and a `getpid` for each check slows a busy client down. So a `pthread_atfork`
-//! handler counts the forks instead.
+//! Each acquire and release makes this check, and calling `getpid` every time would slow a busy client down. A
+//! `pthread_atfork` handler therefore counts the forks instead.
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The process that has created a value.
 #[derive(Clone)]
 pub(crate) struct Process {
     pub(crate) id: u32,
-    /// Without it, each check compares the process ID.
+    /// The fork counter. If it is `None`, each check compares the process ID instead.
     forks: Option<forkguard::Guard>,
 }
 
@@ -17,7 +17,8 @@ impl Process {
         Self { id: std::process::id(), forks: count_forks() }
     }
 
-    /// Returns `false` in the child of a `fork`. It can miss a child of a raw `clone`, which runs no fork handlers.
+    /// Returns `false` in the child of a `fork`. It may wrongly return `true` in the child of a raw `clone`, since
+    /// `clone` runs no fork handlers.
     pub(crate) fn is_current(&self) -> bool {
         match self.forks.clone() {
             Some(mut forks) => !forks.detected_fork(),
@@ -25,18 +26,21 @@ impl Process {
         }
     }
 
-    /// Like [`is_current`](Self::is_current), but it also detects a raw `clone`, with a system call.
+    /// Like [`is_current`](Self::is_current), but also detects a raw `clone`. That costs a system call.
     pub(crate) fn is_certainly_current(&self) -> bool {
         self.is_current() && self.id == std::process::id()
     }
 }
 
-/// Returns `None` if the handler cannot be registered, or another thread may be registering it.
+/// Returns a fork counter. Returns `None` if the fork handler cannot be registered, or if another thread may be
+/// registering it right now.
 ///
-/// forkguard would wait for that thread, which does not exist if this process was forked meanwhile.
+/// In the second case, forkguard would wait for the other thread. If this process was forked during the registration,
+/// that thread does not exist here, so the wait would never end.
 fn count_forks() -> Option<forkguard::Guard> {
     static IS_BUSY: AtomicBool = AtomicBool::new(false);
-    if IS_BUSY.swap(true, Ordering::Acquire) {
+    let was_busy = IS_BUSY.swap(true, Ordering::Acquire);
+    if was_busy {
         return None;
     }
     let forks = forkguard::Guard::try_new().ok();
@@ -57,7 +61,7 @@ mod tests {
             "with_or_without_the_handler",
             || assert!(parents[0].forks.is_some() && parents.iter().all(Process::is_current)),
             || {
-                // Twice, since forkguard reports each fork only once.
+                // Check each parent twice, since forkguard reports each fork only once.
                 assert!(!parents.iter().chain(&parents).any(Process::is_current));
                 assert!(Process::current().is_current());
             },

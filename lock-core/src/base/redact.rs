@@ -12,13 +12,14 @@ const EXCERPT_LIMIT: usize = 200;
 /// The maximum number of characters of a URL, path or key in an error.
 pub const URL_LIMIT: usize = 500;
 
-/// Parts of words that announce a secret.
+/// If a text contains one of these strings, the words that follow may be a secret.
 const SECRET_MARKERS: [&str; 8] = ["auth", "basic", "bearer", "key", "pass", "pwd", "secret", "token"];
 
 /// Returns the part of a rejected value that an error may show, and masks the rest.
 ///
-/// The value may be a misplaced URL, connection string or command line. So the excerpt ends before the first word that
-/// may be a secret, but has at least a leading word, number or path. A value with text before an `@` is masked whole.
+/// The value may be a misplaced URL, connection string or command line. The excerpt therefore ends before the first
+/// word that may be a secret. It still includes the word, number or path at the start of the value. The exception is a
+/// value with text before an `@`, which is masked entirely.
 pub fn excerpt(value: &str) -> String {
     if value.chars().skip(1).any(|c| c == '@') {
         return MASK.to_owned();
@@ -31,7 +32,7 @@ pub fn excerpt(value: &str) -> String {
         end += word.len();
     }
     let leading_word = value.split_inclusive(is_separator).next().unwrap_or_default();
-    let end = end.max(leading_word.len());
+    end = end.max(leading_word.len());
     let shown = printable(&truncate(&value[..end], EXCERPT_LIMIT));
     if end == value.len() { shown } else { shown + MASK }
 }
@@ -47,14 +48,15 @@ fn announces_secret(text: &str) -> bool {
     text.split_whitespace().any(is_flag) || SECRET_MARKERS.iter().any(|marker| text.contains(marker))
 }
 
-/// Returns whether a word without whitespace is a plain word, number or path, also within quotes or brackets.
+/// Returns whether `word`, which contains no whitespace, is a plain word, number or path. Quotes or brackets around it
+/// are ignored.
 fn is_ordinary(word: &str) -> bool {
     let core = word.trim_start_matches(['"', '\'', '(', '[', '{', '$', '@']);
     let core = core.trim_end_matches(['"', '\'', ')', ']', '}', ',', ';']);
-    // As in `1,5s` and `0:30`.
+    // This also accepts numbers with a separator, such as `1,5s` and `0:30`.
     let is_number = core.trim_end_matches(char::is_lowercase).split([',', ':']).all(|part| part.parse::<u8>().is_ok());
     let is_operator = core.chars().all(|c| "#&|<>*".contains(c));
-    // As in `-phunter2`.
+    // A short flag can have its value attached, as in `-phunter2`.
     let is_flag_with_value = core.starts_with('-') && !core.starts_with("--") && core.len() > 4;
     let is_plain = !core.contains(is_separator) && core.split(|c: char| !c.is_alphanumeric()).all(is_word_or_number);
     (is_number && core.len() <= 10) || is_operator || (is_plain && !is_flag_with_value)
@@ -69,7 +71,7 @@ fn is_word_or_number(run: &str) -> bool {
     length <= 3 || (is_word && length <= 15) || (is_number && length <= 7)
 }
 
-/// Returns whether a database user is spelled as roles usually are. Any other may be a misplaced password.
+/// Returns whether `user` looks like a typical name of a database role. Any other value may be a misplaced password.
 pub fn is_plain_role(user: &str) -> bool {
     !user.contains(char::is_uppercase) && user.split(['_', '-', '.', '@']).all(is_part_of_role)
 }
@@ -82,8 +84,8 @@ fn is_part_of_role(run: &str) -> bool {
     run.len() <= 7 || run.trim_end_matches(char::is_numeric).chars().all(char::is_lowercase)
 }
 
-/// Returns a configured path in quotes. A relative one that does not exist could be a URL or the file's intended
-/// contents, so at most an [`excerpt`] of it is shown.
+/// Returns a configured path in quotes, for use in a message. A relative path that does not exist could really be a
+/// URL, or the contents that were meant to be in the file. At most an [`excerpt`] of such a path is shown.
 pub fn show_path(path: &Path) -> String {
     let text = path.to_string_lossy();
     let is_absolute_path = path.is_absolute() && !after_drive(&text).contains(['=', ':']);
@@ -95,7 +97,7 @@ pub fn show_path(path: &Path) -> String {
     if may_be_base64 { quoted(MASK) } else { format!("\"{}\"", excerpt(&text)) }
 }
 
-/// Strips the drive of an absolute path on Windows, whose colon does not make it a URL.
+/// On Windows, strips the drive from an absolute path, so that the drive's colon is not mistaken for that of a URL.
 fn after_drive(path: &str) -> &str {
     match path.split_once(':') {
         Some((drive, rest)) if cfg!(windows) && drive.len() == 1 => rest,

@@ -1,8 +1,10 @@
 //! Statics that also work after a fork.
 //!
-//! A child has only the thread that forked. A mutex that another thread held stays locked there, and a `LazyLock` or
-//! `OnceLock` that it was initializing blocks forever. These types never wait for another thread. Instead, several may
-//! run an initializer concurrently, and one result is kept.
+//! A forked child has only the thread that called `fork`. A mutex that another thread held stays locked in the child. A
+//! `LazyLock` or `OnceLock` that another thread was initializing blocks forever.
+//!
+//! The types in this module never wait for another thread. Instead, several threads may run an initializer
+//! concurrently, and one of the results is kept.
 use std::ops::Deref;
 
 pub use once_cell::race::OnceBox;
@@ -29,12 +31,13 @@ impl<T> Deref for Lazy<T> {
     }
 }
 
-/// Mutable state, of which each process has its own. A child keeps its parent's value in memory, and never drops it.
+/// Mutable state that has a separate value in each process. A child keeps its parent's value in memory, and never drops
+/// it.
 ///
-/// This assumes that a child's process ID differs from that of the last ancestor that used the value.
+/// This assumes that a child has a different process ID than its most recent ancestor that used the value.
 #[derive(Debug)]
 pub struct PerProcess<T> {
-    /// The values of this process's ancestors, and last its own.
+    /// The head of a list of values. The list has the values of this process's ancestors, followed by its own value.
     first: OnceBox<Node<T>>,
     init: fn(Option<&T>) -> T,
 }
@@ -47,12 +50,13 @@ struct Node<T> {
 }
 
 impl<T> PerProcess<T> {
-    /// `init` receives the inherited value, if there is one, and must not wait for a mutex in it.
+    /// `init` receives the value that was inherited from an ancestor process, if there is one. It must not wait for a
+    /// mutex inside that value.
     pub const fn new(init: fn(Option<&T>) -> T) -> Self {
         Self { first: OnceBox::new(), init }
     }
 
-    /// Returns the value of this process. This is a system call.
+    /// Returns the value of this process. Each call makes a system call.
     pub fn get(&self) -> &T {
         let process = std::process::id();
         let mut last = None::<&Node<T>>;
@@ -100,7 +104,7 @@ mod tests {
         static VALUE: Lazy<u32> = Lazy::new(|| {
             if IS_FIRST.swap(false, Ordering::Relaxed) {
                 STARTED.wait();
-                // This one has no partner, so it never returns.
+                // No other thread waits at the barrier a second time, so this call never returns.
                 STARTED.wait();
             }
             7

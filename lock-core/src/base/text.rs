@@ -4,10 +4,12 @@
 pub fn is_invisible(c: char) -> bool {
     match c {
         _ if c.is_ascii() => c.is_control(),
-        // Fillers, variation selectors and the blank braille pattern, whose Unicode categories are printable ones.
+        // Fillers, variation selectors and the blank braille pattern. They are invisible although their Unicode
+        // categories count as printable.
         '\u{34f}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}' | '\u{180b}'..='\u{180f}' => true,
         '\u{2800}' | '\u{3164}' | '\u{fe00}'..='\u{fe0f}' | '\u{ffa0}' | '\u{e0100}'..='\u{e01ef}' => true,
-        // `str::escape_debug` escapes what is unprintable, and a combining mark only in the first position.
+        // `str::escape_debug` escapes unprintable characters. It also escapes a combining mark, but only at the start
+        // of a string, so put a space before `c`.
         _ => format!(" {c}").escape_debug().nth(1) != Some(c),
     }
 }
@@ -26,7 +28,7 @@ pub fn quoted(text: &str) -> String {
     format!("\"{}\"", printable(text).replace('"', "\\\""))
 }
 
-/// Shortens `text` to at most `limit` characters and an ellipsis.
+/// Shortens `text` to at most `limit` characters, and appends an ellipsis if any were removed.
 pub fn truncate(text: &str, limit: usize) -> String {
     match text.char_indices().nth(limit) {
         Some((end, _)) => format!("{}...", &text[..end]),

@@ -14,14 +14,15 @@ use crate::{Error, ErrorKind, Result};
 
 /// Where the keepers of a client and the connections of its backend run.
 ///
-/// By default that is a dedicated thread, started by the first call. There, a blocking call of the application cannot
-/// delay extensions. Guards can be dropped outside of any runtime, and programs without a runtime can use locks.
+/// By default they run on a dedicated thread, which the client's first call starts. A blocking call of the application
+/// then cannot delay extensions. The thread also lets guards be dropped outside of any runtime, and lets programs
+/// without a runtime use locks.
 pub(crate) struct Background {
     pub(crate) context: Arc<ClientContext>,
     runtime: Mutex<Runtime>,
     /// Set when the last client and lock are gone, or the client was closed.
     stopping: Arc<Observable<bool>>,
-    /// Set when everything has ended.
+    /// Set when the supervisor has ended.
     stopped: Arc<Observable<bool>>,
 }
 
@@ -42,7 +43,8 @@ impl Background {
         background
     }
 
-    /// Makes the process wait for pending releases when it exits, if this is its main thread.
+    /// Makes the process wait for pending releases when it exits. This has an effect only if it is called on the main
+    /// thread.
     pub(crate) fn flush_at_exit(&self) {
         exit::install_hook(self.context.process.id);
     }
@@ -51,7 +53,8 @@ impl Background {
     pub(crate) fn spawn(&self, task: Task) -> Result<()> {
         let Err(task) = self.context.inbox.spawn(task) else { return Ok(()) };
         let runtime = self.runtime()?;
-        // Starting the runtime may have opened the inbox, through which the next task must not overtake this one.
+        // Starting the runtime may have opened the inbox, so try the inbox again. If this task bypassed an open inbox,
+        // the next task could overtake it through the inbox.
         if let Err(task) = self.context.inbox.spawn(task) {
             runtime.spawn(task);
         }
@@ -80,9 +83,10 @@ impl Background {
         let supervisor = self.supervisor();
         let (handle_sender, handle_receiver) = mpsc::channel();
         let context = Arc::clone(&self.context);
-        let thread = std::thread::Builder::new().name("lock-client".to_owned());
-        let thread = thread.spawn(move || {
-            // The runtime is built on this thread, since an unused one cannot be dropped inside another runtime.
+        let builder = std::thread::Builder::new().name("lock-client".to_owned());
+        let thread = builder.spawn(move || {
+            // Build the runtime on the new thread. If the caller built it and the thread failed to start, the caller
+            // would have to drop the unused runtime, which is not allowed inside another runtime.
             let runtime = match Builder::new_current_thread().enable_all().build() {
                 Ok(runtime) => runtime,
                 Err(error) => {
@@ -96,7 +100,7 @@ impl Background {
             let _ = handle_sender.send(Ok(runtime.handle().clone()));
             runtime.block_on(supervisor);
             drop(registration);
-            // A blocking call that hangs in a backend must not keep this thread.
+            // Do not wait for blocking calls: one that hangs in a backend must not keep this thread alive.
             runtime.shutdown_background();
         });
         // The thread is not joined: it exits when the supervisor does.
@@ -106,18 +110,22 @@ impl Background {
         handle.map_err(failed)
     }
 
-    /// Returns the task that runs for as long as the client. While locks are held, it detects clock jumps. At the end,
-    /// it closes the backend once every keeper is done. It does nothing for waiters: they read the clock every 2 s
-    /// anyway, and hundreds of waiting processes must not wake up needlessly.
+    /// Returns the supervisor, a task that runs for as long as the client exists. While locks are held, it detects
+    /// clock jumps. When the client stops, the supervisor waits until every keeper is done, and then closes the
+    /// backend.
+    ///
+    /// It does not detect clock jumps for waiters. They read the clock every 2 s anyway, and hundreds of waiting
+    /// processes must not wake up needlessly.
     fn supervisor(&self) -> impl Future<Output = ()> + Send + 'static {
         let context = Arc::clone(&self.context);
         let stopped = SetOnDrop(Arc::clone(&self.stopped));
         let stopping = Arc::clone(&self.stopping);
         async move {
-            let checks = async {
+            let check_while_holding = async {
                 loop {
                     context.keepers.wait_until_holding().await;
-                    // Most holds are short, so the end of one does not wake this task.
+                    // Poll for the end of the holds. Most holds are short, so waking this task at the end of each would
+                    // be wasteful.
                     while context.keepers.is_holding() {
                         check_clock(&context).await;
                     }
@@ -126,9 +134,9 @@ impl Background {
             tokio::select! {
                 biased;
                 () = stopping.wait_until_set() => {}
-                () = checks => {}
+                () = check_while_holding => {}
             }
-            let checks = async {
+            let check_while_stopping = async {
                 loop {
                     check_clock(&context).await;
                 }
@@ -136,7 +144,7 @@ impl Background {
             tokio::select! {
                 biased;
                 () = context.keepers.wait_until_empty() => {}
-                () = checks => {}
+                () = check_while_stopping => {}
             }
             // A backend that cannot close in time is abandoned. Its connections end with the runtime.
             let _ = tokio::time::timeout(context.settings.op_timeout, context.service.backend.close()).await;
@@ -149,15 +157,15 @@ impl Background {
         self.stopping.wait_until_set().await;
     }
 
-    /// Stops the thread when all keepers are done. The receiver is notified then, or after `deadline`. Returns `None`
-    /// if nothing has ever run.
-    pub(crate) fn stop(&self, deadline: Duration) -> Option<oneshot::Receiver<()>> {
+    /// Makes the thread stop once all keepers are done. The returned receiver is notified when the supervisor has
+    /// ended, or after `timeout`. Returns `None` if the client has never run a task.
+    pub(crate) fn stop(&self, timeout: Duration) -> Option<oneshot::Receiver<()>> {
         self.stopping.set();
         let stopped = Arc::clone(&self.stopped);
         let (reply, ended) = oneshot::channel();
         let wait = async move {
-            // The timer runs in the background, since the caller may have none.
-            let _ = tokio::time::timeout(deadline, stopped.wait_until_set()).await;
+            // The timeout runs on the client's runtime, since the caller may have no runtime with timers.
+            let _ = tokio::time::timeout(timeout, stopped.wait_until_set()).await;
             let _ = reply.send(());
         };
         let runtime = lock(&self.runtime);
@@ -171,7 +179,8 @@ impl Background {
     }
 }
 
-/// Checks the clock over one interval. If it has run ahead of the timers, all keepers have to read it.
+/// Waits for one check interval. If the clock has run ahead of tokio's timers meanwhile, wakes all keepers so that they
+/// read the clock. Also refreshes the metrics.
 async fn check_clock(context: &ClientContext) {
     if context.clock.has_jumped().await {
         context.keepers.wake_all();
@@ -179,7 +188,7 @@ async fn check_clock(context: &ClientContext) {
     context.metrics.refresh();
 }
 
-/// Records that the supervisor has ended, whatever ended it.
+/// Sets its flag when it is dropped. That records the end of the supervisor, no matter how the supervisor ends.
 struct SetOnDrop(Arc<Observable<bool>>);
 
 impl Drop for SetOnDrop {
@@ -190,7 +199,8 @@ impl Drop for SetOnDrop {
 
 impl Drop for Background {
     fn drop(&mut self) {
-        // A fork has no supervisor, and the mutexes for waking it may be locked.
+        // Do nothing in a forked child. It has no supervisor, and the mutexes that `set` needs may have been locked at
+        // the time of the fork.
         if self.context.is_same_process() {
             self.stopping.set();
         }

@@ -15,7 +15,8 @@ use crate::lifecycle::Settings;
 use crate::telemetry::{ClientMetrics, FailureLog, Metrics, Operation};
 use crate::{Backend, BootTime, Capabilities, Clock, Error, ErrorKind, LockName, OwnerId, Result, Timeouts};
 
-/// Above this many claims, sending their results together increases throughput. Below, it only adds latency.
+/// If a client has more claims than this, it sends their results to the callers in batches, which increases throughput.
+/// With fewer claims, batching would only add latency.
 const MANY_CLAIMS: usize = 32;
 
 /// The state that all tasks of one client share.
@@ -82,7 +83,7 @@ impl ClientContext {
         self.process.is_current()
     }
 
-    /// Fails with `Closed` in a fork.
+    /// Fails with `Closed` in a forked child process.
     pub(crate) fn check_process(&self) -> Result<()> {
         if self.is_same_process() {
             return Ok(());
@@ -100,11 +101,11 @@ impl ClientContext {
         Ok(())
     }
 
-    /// Fails with `Unavailable` if too many calls are waiting for admission. A single attempt has no `deadline`.
+    /// Fails with `Unavailable` if too many calls are waiting for admission. `deadline` is `None` for a single attempt.
     pub(crate) fn check_backlog(&self, name: &LockName, deadline: Option<BootTime>, metrics: &Metrics) -> Result<()> {
         let Some(full_for) = self.admission.backlog.full_for(&self.clock) else { return Ok(()) };
         let wait = deadline.map_or(self.settings.op_timeout, |deadline| deadline.since(self.clock.now()));
-        // A single burst is accepted.
+        // Accept the call if the backlog has been full only briefly, so that a single burst of calls is not shed.
         if full_for <= wait / 10 {
             return Ok(());
         }
@@ -118,6 +119,7 @@ impl ClientContext {
         self.admission.overload().unwrap_or_else(|| self.service.no_response())
     }
 
+    /// Returns the error for a wait that ends before its request was admitted.
     pub(super) fn not_sent(&self) -> Error {
         self.admission.not_sent(|| self.service.no_response())
     }

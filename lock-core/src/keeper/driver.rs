@@ -30,8 +30,8 @@ use crate::takeover::mark::Mark;
 use crate::telemetry::{Metrics, Operation, log_event};
 use crate::{BootTime, Claim, Clock, FencingToken, Lease, LockName, Watching};
 
-/// How many extensions of a claim may wait for longer than `op_timeout`. With the default TTL, that is all of them.
-/// With a long one, the retries of an outage would otherwise pile up.
+/// How many pending extensions of one claim may wait for longer than `op_timeout`. With the default TTL, a claim never
+/// exceeds this number. With a long TTL, the retries during an outage would pile up without this limit.
 const MAX_LONG_EXTENSIONS: usize = 3;
 
 /// The task of one claim. It outlives its caller, so a dropped future or guard leaves no lock behind.
@@ -56,14 +56,16 @@ struct Io {
     request: Option<PendingRequest>,
     extensions: Option<JoinSet<Event>>,
     watch: Watches<Option<OwnedSemaphorePermit>>,
-    /// Held from a holder's hint until the next event, which is the response to its check or a timeout.
-    check: Option<OwnedSemaphorePermit>,
+    /// The permit to check a holder's grant after a hint. It is held until the next event, which is the response to
+    /// that check or a timeout.
+    check_permit: Option<OwnedSemaphorePermit>,
+    /// The keeper that is releasing the claim's previous owner ID.
     old_claim: Option<JoinHandle<()>>,
     held: Option<HeldLease>,
     caller: Option<oneshot::Sender<Outcome>>,
 }
 
-/// An acquire or release request. [`Keeper::run`] starts and polls its call.
+/// An acquire or release request. [`Keeper::run`] starts the backend call for it, and polls that call.
 struct PendingRequest {
     operation: Operation,
     timeout: CallTimeout,
@@ -81,6 +83,7 @@ impl Keeper {
         Self { lifecycle, driver: Driver { context, metrics, timer, io: Io::default(), ticket, registration } }
     }
 
+    /// Returns the keeper's task, which sends the outcome of the acquisition to `caller`.
     pub(crate) fn keep(mut self, caller: oneshot::Sender<Outcome>) -> Task {
         self.driver.io.caller = Some(caller);
         self.driver.context.admission.backlog.add();
@@ -115,8 +118,8 @@ impl Keeper {
                 let is_release = matches!(operation, Operation::Release);
                 let is_first_release = is_release && !has_released;
                 has_released |= is_release;
-                // Only a release that no caller waits for is delayed. A retry never is, since a caller could start to
-                // wait for it.
+                // The release limit delays only a first release request that no caller is waiting for. It never delays
+                // a retry, since a caller could start to wait for that retry.
                 if is_first_release && driver.io.held.as_ref().is_some_and(|held| !held.lease.commands.has_release()) {
                     release_permit = Some(context.release_limit.acquire().await);
                     timeout.restart(context.clock.now());
@@ -139,7 +142,8 @@ impl Keeper {
     }
 }
 
-/// A keeper whose release fails, or whose runtime shuts down, leaves its claim at the service.
+/// Records the claim as unreleased if the service may still store it. That happens if the release has failed, or if the
+/// runtime shuts down.
 impl Drop for Keeper {
     fn drop(&mut self) {
         let (context, remote) = (&self.driver.context, &self.lifecycle.remote);
@@ -150,6 +154,8 @@ impl Drop for Keeper {
     }
 }
 
+/// Performs an acquire or release call, and returns its response as an event. A release also writes the takeover
+/// `mark`, if there is one.
 async fn send(
     context: &ClientContext,
     metrics: &Metrics,
@@ -174,7 +180,7 @@ async fn send(
 }
 
 impl Driver {
-    /// Passes `event` to the lifecycle. Returns when the next wake-up is due, or `None` if the claim is done.
+    /// Passes `event` to the lifecycle. Returns the time of the next wake-up, or `None` if the claim is done.
     fn deliver(
         &mut self,
         lifecycle: &mut Lifecycle,
@@ -184,14 +190,15 @@ impl Driver {
     ) -> Option<BootTime> {
         let is_between_attempts = self.io.caller.is_some() && !matches!(event, Event::AcquireResponse(_));
         let position = if is_between_attempts { self.ticket.position() } else { Position::default() };
+        // Forget a caller that has stopped waiting.
         self.io.caller.take_if(|caller| caller.is_closed());
         if !matches!(event, Event::Hint) {
-            self.io.check = None;
+            self.io.check_permit = None;
         }
         let lease = self.io.held.as_ref().map(|held| &held.lease);
         let slot = RefCell::new(slot);
         let no_response = || if slot.borrow().is_waiting() { context.not_sent() } else { context.no_response() };
-        let at = Conditions {
+        let conditions = Conditions {
             settings: &context.settings,
             is_closing: context.keepers.is_closing(),
             is_caller_gone: self.io.caller.is_none(),
@@ -206,21 +213,21 @@ impl Driver {
         };
         match &event {
             Event::AcquireResponse(response) => {
-                slot.borrow_mut().finish(response.as_ref().err(), at.is_caller_gone, at.now)
+                slot.borrow_mut().finish(response.as_ref().err(), conditions.is_caller_gone, conditions.now)
             }
             Event::ExtendResponse(request, _) => context.admission.on_extension(*request),
             Event::ReleaseResponse(response) => {
                 let is_wasted = false;
-                slot.borrow_mut().finish(response.as_ref().err(), is_wasted, at.now);
+                slot.borrow_mut().finish(response.as_ref().err(), is_wasted, conditions.now);
             }
             _ => {}
         }
-        lifecycle.handle(&at, event, &mut |action, claim| self.perform(action, claim, at.now))
+        lifecycle.handle(&conditions, event, &mut |action, claim| self.perform(action, claim, conditions.now))
     }
 
-    /// Polls for any event but the response to the pending request.
+    /// Polls for every kind of event except the backend's response to the pending acquire or release request.
     fn poll_event(&mut self, cx: &mut Context<'_>, deadline: BootTime) -> Poll<Event> {
-        let Io { request, extensions, watch, check, old_claim, caller, .. } = &mut self.io;
+        let Io { request, extensions, watch, check_permit, old_claim, caller, .. } = &mut self.io;
         if let Some(extensions) = extensions {
             match extensions.poll_join_next(cx) {
                 Ready(Some(Ok(response))) => return Ready(response),
@@ -236,8 +243,9 @@ impl Driver {
         }
         let deadline = deadline.min(request.as_ref().map_or(NEVER, |request| request.timeout.next_check()));
         let is_caller_gone = caller.as_mut().is_some_and(|caller| caller.poll_closed(cx).is_ready());
-        if !is_caller_gone && self.timer.poll_with_signal(cx, deadline, &self.ticket.signal).is_pending() {
-            *check = ready!(watch.poll_hint(cx));
+        let is_woken = is_caller_gone || self.timer.poll_with_signal(cx, deadline, &self.ticket.signal).is_ready();
+        if !is_woken {
+            *check_permit = ready!(watch.poll_hint(cx));
             return Ready(Event::Hint);
         }
         let Some(PendingRequest { operation, timeout }) = request else { return Ready(Event::Wakeup) };
@@ -255,7 +263,7 @@ impl Driver {
         let Self { context, metrics, io, ticket, .. } = self;
         match (action, &mut io.held) {
             (Action::SendAcquire, _) => {
-                // If the lock is granted, it has been held since now.
+                // If this request is granted, the lock counts as held from this moment.
                 claim.about.since = Clock::wall();
                 let timeout = CallTimeout::new(&context.service, now, context.settings.overdue, claim.ttl);
                 io.request = Some(PendingRequest { operation: Operation::Acquire, timeout });
@@ -281,12 +289,13 @@ impl Driver {
                     None => {}
                 }
             }
-            (Action::ReplaceClaim(old), _) => {
+            (Action::ReplaceClaim(unreleased), _) => {
                 claim.owner = context.new_owner();
-                io.old_claim = old.map(|old| {
+                io.old_claim = unreleased.map(|remote| {
                     let ticket = context.queues.bypass(&claim.name, claim.mode);
-                    let mut old = Keeper::new(context.clone(), Lifecycle::replaced(*old, now), ticket, metrics.clone());
-                    tokio::spawn(async move { old.run(Start::Fresh).await })
+                    let mut keeper =
+                        Keeper::new(context.clone(), Lifecycle::replaced(*remote, now), ticket, metrics.clone());
+                    tokio::spawn(async move { keeper.run(Start::Fresh).await })
                 });
             }
             (Action::ReportOutage(outage), _) => context.queues.report_outage(&claim.name, outage),
@@ -326,24 +335,24 @@ impl Driver {
         }
     }
 
-    /// An extension has a dedicated task, so that its response still counts after the next one was sent.
+    /// Sends an extension from a dedicated task, so that its response still counts after the next extension was sent.
     fn send_extend(&mut self, request: ExtendRequest, claim: &Claim) {
         let context = Arc::clone(&self.context);
         let metrics = self.metrics.clone();
         let claim = Claim { ttl: request.ttl, is_last_retry: request.is_last_retry, ..claim.clone() };
         let extensions = self.io.extensions.get_or_insert_default();
-        let timeout = if extensions.len() < MAX_LONG_EXTENSIONS { request.timeout } else { Duration::ZERO };
+        let min_timeout = if extensions.len() < MAX_LONG_EXTENSIONS { request.timeout } else { Duration::ZERO };
         extensions.spawn(async move {
-            let call = CallScope::with_min_timeout(timeout).run(context.service.backend.extend(&claim));
-            let call = context.service.call(request.timeout, call);
+            let extend = CallScope::with_min_timeout(min_timeout).run(context.service.backend.extend(&claim));
+            let call = context.service.call(request.timeout, extend);
             let response = record(&context, &metrics, Operation::Extend, call).await;
-            let limit = |extension| holder::limit_extension(extension, &context.settings.capabilities);
-            Event::ExtendResponse(request, response.map(limit))
+            let limit_ttl = |extension| holder::limit_extension(extension, &context.settings.capabilities);
+            Event::ExtendResponse(request, response.map(limit_ttl))
         });
     }
 
-    /// Writes the takeover mark again. An error is ignored: the lease does not depend on the mark, and the next
-    /// extension is followed by another attempt.
+    /// Writes the takeover mark again. An error is ignored, because the lease does not depend on the mark, and the mark
+    /// is written again after the next extension.
     fn restore_mark(&mut self, lock: LockName, opened: Mark) {
         let context = Arc::clone(&self.context);
         self.io.extensions.get_or_insert_default().spawn(async move {

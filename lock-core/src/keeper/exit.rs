@@ -1,9 +1,12 @@
 //! Lets pending releases finish when the process exits.
 //!
-//! A guard that is dropped at the end of `main` only notifies its client's thread, which the exit would kill. glibc
-//! runs the main thread's thread-local destructors in `exit`, when `main` has returned and its runtime is gone but
-//! other threads still run. So waiting there blocks no runtime. Held locks are not released, since other threads may
-//! still be working under them.
+//! A guard that is dropped at the end of `main` only notifies its client's thread. The exit would kill that thread
+//! before it has sent the release, so a thread-local destructor of the main thread waits for the release.
+//!
+//! glibc runs that destructor in `exit`. At that point `main` has returned and its runtime is gone, but other threads
+//! are still running. Waiting in the destructor therefore blocks no runtime.
+//!
+//! Locks that are still held are not released, since other threads may still be working under them.
 use std::cell::Cell;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
@@ -17,7 +20,7 @@ use super::context::ClientContext;
 use crate::Clock;
 use crate::base::{PerProcess, lock};
 
-/// The longest delay of an exit, which is reached when a service is unavailable.
+/// The longest time by which the exit is delayed. It takes this long when a service is unavailable.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
@@ -37,16 +40,17 @@ thread_local! {
 
 struct Hook {
     is_main_thread: bool,
-    /// A fork inherits the hook, but not the clients' threads.
+    /// The ID of the process that installed the hook. A forked child inherits the hook but not the clients' threads, so
+    /// the hook must do nothing there.
     process: Cell<u32>,
 }
 
-/// Keeps a client in the list until it is dropped.
+/// Keeps a client in `CLIENTS`. Dropping the registration removes the client.
 pub(super) struct Registration(Arc<ClientContext>);
 
-/// Installs the hook for the current thread. It has an effect only on the main thread of `process`.
+/// Installs the hook for the current thread. The hook has an effect only on the main thread of `process`.
 pub(super) fn install_hook(process: u32) {
-    // Windows kills the other threads before it runs the destructors.
+    // The hook is useless on Windows, which kills the other threads before it runs the destructors.
     if cfg!(unix) {
         let _ = HOOK.try_with(|hook| hook.process.set(process));
     }
@@ -62,7 +66,8 @@ fn clients() -> MutexGuard<'static, Vec<Client>> {
 }
 
 async fn flush(context: Arc<ClientContext>) {
-    // The keepers of dropped guards and futures have already been woken. This lets them start their cleanup.
+    // The keepers of dropped guards and futures have already been woken. Let them run, so that they have begun their
+    // cleanup before the loop below checks for it.
     context.inbox.flush().await;
     yield_now().await;
     while context.keepers.has_pending_cleanups() {
@@ -82,7 +87,7 @@ impl Drop for Hook {
             return;
         }
         let mut clients = clients().clone();
-        // `close` has already waited for these, with its own deadline.
+        // Skip the clients that are closing. `close` has already waited for them, with its own deadline.
         clients.retain(|client| !client.context.keepers.is_closing());
         let flushes = Vec::from_iter(clients.into_iter().map(|client| client.runtime.spawn(flush(client.context))));
         let clock = Clock::system();

@@ -6,18 +6,20 @@ use lru::LruCache;
 use crate::base::lock;
 use crate::{Attempt, Contention, FencingToken, Grant, LockName};
 
-/// For how many names a client remembers the highest token: enough for any program's working set, a megabyte at most.
+/// The number of names for which a client remembers the highest token. That is enough for any program's working set,
+/// and needs at most a megabyte.
 const NAMES: NonZeroUsize = NonZeroUsize::new(8192).expect("not zero");
 
 /// The highest token that this client has seen for each recently used name.
 ///
-/// It is sent with each claim, so that a service that has lost its data grants no lower one.
+/// The token is sent with each claim, so that even a service that has lost its data does not grant a lower token.
 #[derive(Debug)]
 pub(crate) struct HighestTokens(Mutex<LruCache<LockName, FencingToken>>);
 
 impl Default for HighestTokens {
     fn default() -> Self {
-        // An initial capacity would be allocated immediately, even for a program with a single lock.
+        // Start unbounded and then resize. `LruCache::new` would allocate the whole capacity immediately, even for a
+        // program with a single lock.
         let mut highest = LruCache::unbounded();
         highest.resize(NAMES);
         Self(Mutex::new(highest))

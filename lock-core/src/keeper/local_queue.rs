@@ -12,13 +12,15 @@ use crate::{Error, Lease, LeaseState, LockName, Mode};
 
 /// How many readers at the front of a queue send requests concurrently.
 ///
-/// With only one, a name's readers would be limited to one grant per round trip, and to one per turn of the writers.
+/// If only one reader sent requests, the readers of a name would get only one grant per round trip. When competing with
+/// writers, they would also get only one grant between two turns of the writers.
 const FRONT_READERS: usize = 16;
 
-/// The claims of one client, in a queue for each name. Only the front of a queue sends requests: the first waiter, and
-/// if that is a reader, the readers that directly follow it.
+/// The claims of one client, in a queue for each name. Only the front of a queue sends requests. The front is the first
+/// waiter. If that waiter is a reader, the front also includes the readers directly behind it.
 ///
-/// So a thousand waiting writers cost the service no more than one, and are served in the order of their arrival.
+/// A thousand waiting writers therefore cause no more load on the service than one writer, and are served in the order
+/// of their arrival.
 #[derive(Default)]
 pub(crate) struct LocalQueues {
     by_name: Mutex<HashMap<LockName, Queue>>,
@@ -32,7 +34,7 @@ struct Queue {
     /// The shared holders, by the numbers of their tickets.
     readers: BTreeMap<u64, Arc<Lease>>,
     waiting: Waiters,
-    /// The last error that the front got instead of a response.
+    /// The error of the last request from the queue's front, if that request has failed.
     outage: Option<Error>,
 }
 
@@ -49,12 +51,12 @@ impl Queue {
         self.writer.iter().map(|writer| &writer.lease).chain(readers)
     }
 
-    /// Returns the waiters that may send requests. A writer does so while local readers hold the lock, since it has to
-    /// block the new readers of other clients.
+    /// Returns the waiters that may send requests. A waiting writer sends requests even while readers of this client
+    /// hold the lock, since its requests have to block new readers of other clients.
     fn front(&self) -> impl Iterator<Item = &Waiter> {
         let head = if self.writer.is_none() { self.waiting.head.as_ref() } else { None };
-        let count = if head.is_some_and(|head| head.mode == Mode::Shared) { FRONT_READERS - 1 } else { 0 };
-        let readers = self.waiting.others.values().take(count).take_while(|waiter| waiter.mode == Mode::Shared);
+        let max_followers = if head.is_some_and(|head| head.mode == Mode::Shared) { FRONT_READERS - 1 } else { 0 };
+        let readers = self.waiting.others.values().take(max_followers).take_while(|waiter| waiter.mode == Mode::Shared);
         head.into_iter().chain(readers)
     }
 
@@ -63,10 +65,11 @@ impl Queue {
     }
 }
 
-/// The waiters, by the numbers of their tickets. Most of the time there is only one, which needs no allocation.
+/// The waiters, by the numbers of their tickets. Most of the time there is only one waiter, so the first is stored in
+/// `head`, which needs no allocation.
 #[derive(Default)]
 struct Waiters {
-    /// `None` only if there are no others.
+    /// The first waiter. If this is `None`, `others` is empty too.
     head: Option<Waiter>,
     others: BTreeMap<u64, Waiter>,
 }
@@ -99,7 +102,7 @@ impl Waiters {
     }
 }
 
-/// A claim's place in its queue, until it is dropped.
+/// A claim's place in its queue. Dropping the ticket removes the claim from the queue.
 pub(crate) struct Ticket {
     queues: Arc<LocalQueues>,
     pub(super) name: LockName,
@@ -126,7 +129,8 @@ impl LocalQueues {
     /// Returns a ticket at the end of the queue.
     pub(crate) fn join(self: &Arc<Self>, name: &LockName, mode: Mode) -> Ticket {
         let mut names = lock(&self.by_name);
-        // Under the mutex, so that a later waiter cannot get ahead of one that is already at the front.
+        // Assign the ticket's number while holding the mutex. Otherwise a waiter that joins later could have a lower
+        // number, and get ahead of a waiter that is already at the front.
         let mut ticket = self.bypass(name, mode);
         ticket.is_in_queue = true;
         let waiter = Waiter { ticket: ticket.number, mode, signal: Arc::clone(&ticket.signal) };
@@ -157,7 +161,7 @@ impl LocalQueues {
         lock(&self.by_name).get(name).and_then(|queue| queue.outage.clone())
     }
 
-    /// Records whether the service responds, for the tasks that wait for `name`.
+    /// Records for the tasks that wait for `name` that the service is unavailable (`Some`) or is responding (`None`).
     pub(crate) fn report_outage(&self, name: &LockName, outage: Option<Error>) {
         if let Some(queue) = lock(&self.by_name).get_mut(name) {
             queue.outage = outage;
@@ -202,7 +206,7 @@ impl Ticket {
         Position { is_at_front, outage: queue.outage.clone() }
     }
 
-    /// Waits until [`is_at_front`](Self::is_at_front), for a ticket that no keeper uses.
+    /// Waits until [`is_at_front`](Self::is_at_front) is true. Call this only on a ticket that no keeper uses.
     pub(crate) async fn reach_front(&self) {
         while !self.is_at_front() {
             poll_fn(|cx| self.signal.poll(cx)).await;
@@ -225,7 +229,7 @@ impl Ticket {
         }
     }
 
-    /// Returns the lease of this ticket's claim, while that is a holder.
+    /// Returns the lease of this ticket's claim, or `None` if the claim is not a holder.
     pub(crate) fn lease(&self) -> Option<Arc<Lease>> {
         let names = lock(&self.queues.by_name);
         let queue = names.get(&self.name)?;
@@ -235,7 +239,8 @@ impl Ticket {
         }
     }
 
-    /// Lets the next waiter send requests. A holder also passes on the `outage` in which its last request has failed.
+    /// Leaves the queue, so that the next waiter can send requests. If a holder leaves because its last request has
+    /// failed, `outage` is that error, which is passed on to the waiters. A waiter's `outage` is ignored.
     pub(super) fn leave(&mut self, outage: Option<Error>) {
         if !self.is_in_queue {
             return;
@@ -245,7 +250,8 @@ impl Ticket {
         let Some(queue) = names.get_mut(&self.name) else { return };
         queue.waiting.remove(self.number);
         let was_writer = queue.writer.take_if(|writer| writer.ticket == self.number).is_some();
-        let was_holder = was_writer || queue.readers.remove(&self.number).is_some();
+        let was_reader = queue.readers.remove(&self.number).is_some();
+        let was_holder = was_writer || was_reader;
         if queue.waiting.head.is_some() {
             if was_holder && outage.is_some() {
                 queue.outage = outage;

@@ -1,5 +1,6 @@
-//! The I/O of a client. Each claim has a [`Keeper`] task, which performs the actions of its
-//! [lifecycle](crate::lifecycle). A client's keepers run in its [`Background`], and share its [`ClientContext`].
+//! The I/O of a client. Each claim has a [`Keeper`] task, which performs the actions of the claim's
+//! [lifecycle](crate::lifecycle). A client's keepers run in the client's [`Background`], and share one
+//! [`ClientContext`].
 
 mod admission;
 mod background;

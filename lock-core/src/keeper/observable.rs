@@ -6,7 +6,8 @@ use tokio::task::coop::cooperative;
 
 use crate::base::lock;
 
-/// Replaces tokio's `watch`, which wakes its receivers in a random order that the simulation cannot seed.
+/// A substitute for tokio's `watch` channel. That channel wakes its receivers in a random order, which the simulation
+/// cannot make reproducible with a seed.
 #[derive(Debug, Default)]
 pub(crate) struct Observable<T> {
     value: Mutex<T>,
@@ -25,7 +26,8 @@ impl<T> Observable<T> {
     pub(crate) async fn wait_for(&self, condition: impl Fn(&T) -> bool) {
         let wait = async {
             loop {
-                // It receives each notification from its creation, so a change after the check is not missed.
+                // `changed` receives every notification from the moment that it is created. Create it before the check,
+                // so that no change after the check is missed.
                 let changed = self.changed.notified();
                 if condition(&lock(&self.value)) {
                     return;
@@ -33,7 +35,8 @@ impl<T> Observable<T> {
                 changed.await;
             }
         };
-        // A loop in which the condition always holds must still yield to other tasks.
+        // A caller may call this in a loop while the condition is always true. `cooperative` makes such a loop yield to
+        // other tasks.
         cooperative(wait).await;
     }
 }
@@ -51,7 +54,7 @@ impl Observable<bool> {
         *lock(&self.value)
     }
 
-    /// Runs the future that `start` returns, unless the value is set before it completes.
+    /// Runs the future that `start` returns. Returns `None` if the value is set before that future completes.
     pub(crate) async fn unless_set<B: Future>(&self, start: impl FnOnce() -> B) -> Option<B::Output> {
         tokio::select! {
             biased;

@@ -10,7 +10,7 @@ use crate::lifecycle::Reply;
 use crate::telemetry::{Metrics, Operation, log_event};
 use crate::{Claim, Error, ErrorKind, FencingToken, Lease, LossReason, Release, Result};
 
-/// How an acquisition ends. It is `None` if a single attempt has found the lock held.
+/// How an acquisition ends. `Ok(None)` means that a single attempt has found the lock held.
 pub(crate) type Outcome = Result<Option<PendingLease>>;
 
 pub(super) fn outcome_of(reply: Reply, context: &ClientContext, Claim { name, mode, .. }: &Claim) -> Outcome {
@@ -28,7 +28,7 @@ pub(super) fn outcome_of(reply: Reply, context: &ClientContext, Claim { name, mo
     };
     match error.kind() {
         ErrorKind::Closed => {}
-        // Many programs wait only briefly, and then do something else.
+        // A timeout is not a warning, since many programs wait only briefly and then do something else.
         ErrorKind::Timeout => log_event!(INFO, "lock.not_acquired", %name, %error, "lock not acquired"),
         ErrorKind::Unavailable => context.log.not_acquired(name, &error),
         _ => log_event!(WARN, "lock.not_acquired", %name, %error, "lock not acquired"),
@@ -70,15 +70,18 @@ pub(super) fn log_release(context: &ClientContext, claim: &Claim, response: &Res
     }
 }
 
-/// The keeper's side of a lease. If the keeper panics or its runtime shuts down, dropping this ends the lease.
+/// The keeper's side of a lease. If the keeper panics or its runtime shuts down, this value is dropped, which ends the
+/// lease.
 pub(super) struct HeldLease {
     pub(super) lease: Arc<Lease>,
-    /// The holder that waits for the current extension.
+    /// The reply channel of the holder that has requested the current extension, if any.
     pub(super) extension: Option<oneshot::Sender<Result<()>>>,
     pub(super) _count: HoldCount,
 }
 
 impl HeldLease {
+    /// Reports an extension to the metrics, the log and the holder. `result` is `None` if the lease has ended before
+    /// there was a result.
     pub(super) fn report_extension(&mut self, context: &ClientContext, claim: &Claim, result: Option<Result<()>>) {
         let Claim { name, owner, .. } = claim;
         let loss = self.lease.loss();
@@ -87,7 +90,7 @@ impl HeldLease {
             let has_succeeded = matches!(result, Some(Ok(()))) && loss.is_none();
             self.lease.metrics.count_extension(has_succeeded, loss);
         }
-        let result = match result {
+        let reply = match result {
             Some(Ok(())) if loss.is_none() => Ok(()),
             Some(Err(error)) => {
                 let error = context.service.with_server(error);
@@ -101,7 +104,7 @@ impl HeldLease {
             _ => Err(self.lease.ended_error()),
         };
         if let Some(holder) = self.extension.take() {
-            let _ = holder.send(result);
+            let _ = holder.send(reply);
         }
     }
 

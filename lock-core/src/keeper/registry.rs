@@ -14,7 +14,7 @@ use crate::{BootTime, LockName};
 #[derive(Default)]
 pub(crate) struct Registry {
     is_closing: AtomicBool,
-    /// By the numbers of their tickets.
+    /// The running keepers, by the numbers of their tickets.
     running: Mutex<HashMap<u64, RunningKeeper>>,
     emptied: Notify,
     /// How many keepers have only a release left to do.
@@ -34,18 +34,19 @@ struct RunningKeeper {
 #[derive(Default)]
 struct Unreleased {
     expires_by: BTreeMap<LockName, BootTime>,
-    /// The number of names at which the expired ones are removed. Doing so for each new one would be quadratic.
+    /// When `expires_by` reaches this size, its expired entries are removed. Removing them on each insertion would take
+    /// quadratic time.
     prune_at: usize,
 }
 
-/// Keeps a keeper in the registry until it is dropped.
+/// Keeps a keeper in the registry. Dropping the registration removes the keeper.
 pub(super) struct Registration {
     registry: Arc<Registry>,
     ticket: u64,
     is_cleaning_up: bool,
 }
 
-/// Counts a lease until it is dropped.
+/// Counts one lease in `Registry::holds`, for as long as this value exists.
 pub(super) struct HoldCount(Arc<Registry>);
 
 impl Registry {
@@ -53,7 +54,7 @@ impl Registry {
         let keeper = RunningKeeper { name: ticket.name.clone(), signal: Arc::clone(&ticket.signal) };
         lock(&self.running).insert(ticket.number, keeper);
         if self.is_closing() {
-            // The client may have been closed before the signal was registered.
+            // `close` may have woken the keepers before this one was registered, so wake this one now.
             ticket.signal.notify();
         }
         Registration { registry: Arc::clone(self), ticket: ticket.number, is_cleaning_up: false }
@@ -70,7 +71,8 @@ impl Registry {
     }
 
     pub(super) fn wake_all(&self) {
-        // In the order of their tickets, since that of the map is random and cannot be seeded.
+        // Wake the keepers in the order of their tickets. The hash map's order is random, and the simulation cannot
+        // seed it.
         let signals =
             BTreeMap::from_iter(lock(&self.running).iter().map(|(ticket, keeper)| (*ticket, keeper.signal.clone())));
         signals.values().for_each(|signal| signal.notify());
@@ -91,7 +93,8 @@ impl Registry {
     }
 
     pub(super) fn count_hold(self: &Arc<Self>) -> HoldCount {
-        if self.holds.fetch_add(1, Ordering::SeqCst) == 0 {
+        let previous_holds = self.holds.fetch_add(1, Ordering::SeqCst);
+        if previous_holds == 0 {
             self.first_hold.notify_one();
         }
         HoldCount(Arc::clone(self))
@@ -120,7 +123,7 @@ impl Registry {
     pub(super) fn record_unreleased(&self, name: &LockName, until: BootTime, now: BootTime) {
         let Unreleased { expires_by, prune_at } = &mut *lock(&self.unreleased);
         if expires_by.len() >= *prune_at {
-            expires_by.retain(|_, until| *until > now);
+            expires_by.retain(|_, expiry| *expiry > now);
             *prune_at = expires_by.len() * 2;
         }
         let latest = expires_by.entry(name.clone()).or_insert(until);

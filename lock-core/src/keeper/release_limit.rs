@@ -1,7 +1,8 @@
 //! Limits the concurrent releases that no caller waits for, such as those of `close`.
 //!
-//! Otherwise most of them would time out in the service's queue, and their retries would add to its load. The limit
-//! applies only while responses arrive, since one unresponsive server must not delay the releases on the others.
+//! Without a limit, most of these releases would time out in the service's queue, and their retries would add to the
+//! service's load. The limit applies only while responses keep arriving, since one unresponsive server must not delay
+//! the releases on other servers.
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -15,13 +16,14 @@ const STALL: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub(super) struct ReleaseLimit {
-    /// How many more may exceed the limit. The mutex is fair, and the next release holds it while it waits.
+    /// How many more releases may start although `LIMIT` is reached. The next release holds this mutex while it waits.
+    /// The mutex is fair, so releases start in order.
     allowance: Mutex<usize>,
     in_flight: AtomicUsize,
     completed: Notify,
 }
 
-/// Counts a release as in flight until it is dropped.
+/// Counts a release as in flight, for as long as the permit exists.
 pub(super) struct ReleasePermit<'a>(&'a ReleaseLimit);
 
 impl ReleaseLimit {

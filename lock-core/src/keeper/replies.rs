@@ -1,6 +1,7 @@
 //! Sends the results of many claims to their callers together.
 //!
-//! Otherwise each result wakes a thread of the application, which handles it and goes back to sleep before the next.
+//! Without batching, each result would wake a thread of the application, which would handle that result and go back to
+//! sleep before the next one arrives.
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use tokio::sync::oneshot;
@@ -16,7 +17,8 @@ pub(crate) struct Replies(Mutex<Weak<Batch>>);
 struct Batch(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
 
 impl Replies {
-    /// Sends `value` once the tasks that are ready now have run. It is dropped if the receiver has gone by then.
+    /// Sends `value` after all tasks that are currently ready have run. If the receiver has gone by then, `value` is
+    /// dropped.
     pub(crate) fn send_later<T: Send + 'static>(&self, sender: oneshot::Sender<T>, value: T) {
         let mut current = lock(&self.0);
         let batch = match current.upgrade() {
@@ -24,13 +26,15 @@ impl Replies {
             None => {
                 let batch = Arc::new(Batch::default());
                 *current = Arc::downgrade(&batch);
-                // The new task runs after the ready ones, and sends the batch by dropping it.
+                // The spawned task runs after the tasks that are already ready. It sends the batch by dropping it.
                 let owned = Arc::clone(&batch);
                 tokio::spawn(async move { drop(owned) });
                 batch
             }
         };
-        lock(&batch.0).push(Box::new(|| drop(sender.send(value))));
+        lock(&batch.0).push(Box::new(|| {
+            let _ = sender.send(value);
+        }));
     }
 }
 

@@ -1,5 +1,6 @@
-//! The backend, with timeouts for its calls. A call is slow after a tenth of its timeout. Watches stop meanwhile,
-//! since a watch may hold what the call waits for, such as the last connection of a pool or a mutex.
+//! The backend, with timeouts for its calls. A call counts as slow once a tenth of its timeout has elapsed. All watches
+//! stop while a call is slow, since a watch may hold a resource that the call is waiting for, such as a mutex or the
+//! last connection of a pool.
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ use crate::backend::Progress;
 use crate::base::{URL_LIMIT, lock, truncate};
 use crate::{Backend, BootTime, Clock, Error, ErrorKind, Result, Timeouts};
 
-/// Long enough for every watch task to be polled, and so to drop its watch.
+/// How long an admin call interrupts the watches. It is long enough for every watch task to be polled, at which point
+/// the task drops its watch.
 const WATCH_INTERRUPTION: Duration = Duration::from_millis(20);
 
 pub(crate) struct Service {
@@ -40,7 +42,7 @@ impl Service {
         if self.backend.needs_connection() { connect_timeout + op_timeout } else { op_timeout }
     }
 
-    /// Returns the error while a response is overdue.
+    /// Returns the error that is reported while a response is overdue.
     pub(crate) fn no_response(&self) -> Error {
         let service = self.backend.unresponsive_service().unwrap_or("service");
         let message = match &self.backend.server_addresses()[..] {
@@ -50,7 +52,7 @@ impl Service {
         Error::new(ErrorKind::Unavailable, message)
     }
 
-    /// Prefixes an error with the servers, unless it names one of them.
+    /// Prefixes an error with the servers' addresses, unless the error already names one of the servers.
     pub(super) fn with_server(&self, error: Error) -> Error {
         let servers = self.backend.server_addresses();
         let message = error.to_string();
@@ -64,7 +66,8 @@ impl Service {
         self.no_response().followed_by(" within ", &format!("{limit:?}"))
     }
 
-    /// Limits the time of an extension. One that is lost on a dead connection stops the watches for only `op_timeout`.
+    /// Runs an extension `call` with the timeout `limit`. A slow extension stops the watches for at most `op_timeout`,
+    /// so that a request that is lost on a dead connection does not stop them until `limit`.
     pub(super) async fn call<T>(&self, limit: Duration, call: impl Future<Output = Result<T>>) -> Result<T> {
         let started = self.clock.now();
         let mut timer = Timer::new(&self.clock);
@@ -82,8 +85,9 @@ impl Service {
         }
     }
 
-    /// Limits the time of a call that no lease depends on, such as `list`. While it is slow, the watches are only
-    /// interrupted a few times, which lets it have a connection that they hold.
+    /// Runs a call that no lease depends on, such as `list`, with a timeout. If the call is slow, the watches are not
+    /// stopped for its whole duration. They are only interrupted briefly a few times, so that the call can get a
+    /// connection that a watch was holding.
     pub(crate) async fn admin_call<T>(&self, call: impl Future<Output = Result<T>>) -> Result<T> {
         let limit = self.call_timeout();
         let started = self.clock.now();
@@ -91,7 +95,8 @@ impl Service {
         let timeout = async {
             for tenths in [1, 2, 4, 8] {
                 timer.sleep_until(started + limit / 10 * tenths).await;
-                if self.may_interrupt_watches() {
+                let may_interrupt = self.try_reserve_interruption();
+                if may_interrupt {
                     let _interruption = self.slow_call();
                     timer.sleep_until(self.clock.now() + WATCH_INTERRUPTION.min(limit / 20)).await;
                 }
@@ -105,8 +110,9 @@ impl Service {
         }
     }
 
-    /// Keeps many concurrent calls from adding up to one long interruption.
-    fn may_interrupt_watches(&self) -> bool {
+    /// Returns whether the watches may be interrupted now, and if so, postpones the next interruption. This keeps the
+    /// interruptions of many concurrent calls from adding up to one long interruption.
+    fn try_reserve_interruption(&self) -> bool {
         let now = self.clock.now();
         let mut next = lock(&self.next_interruption);
         let is_due = now >= *next;
@@ -116,6 +122,7 @@ impl Service {
         is_due
     }
 
+    /// Counts a call as slow until the result is dropped.
     fn slow_call(&self) -> SlowCall {
         self.slow_calls.update(|calls| {
             *calls += 1;
@@ -141,9 +148,9 @@ impl Service {
 /// The timeout of a pending acquire or release. It restarts whenever the backend reports progress.
 pub(super) struct CallTimeout {
     pub(super) progress: Arc<Progress>,
-    /// The last progress that a check has seen.
+    /// The time from which the timeout counts: the start of the call, or the latest progress that `check` has seen.
     started_at: BootTime,
-    /// Later progress does not count, so that a call that keeps getting responses ends too.
+    /// Progress after this time no longer restarts the timeout, so that even a call that keeps getting responses ends.
     last_restart: BootTime,
     slow_after: Duration,
     limit: Duration,
@@ -173,7 +180,8 @@ impl CallTimeout {
         self.started_at + delay
     }
 
-    /// Applies the backend's progress, and returns whether the call has timed out or has just become slow.
+    /// Restarts the timeout if the backend has reported progress. Returns whether the call has timed out or has just
+    /// become slow.
     pub(super) fn check(&mut self, service: &Service) -> CallStatus {
         self.started_at = self.progress.last().min(self.last_restart).max(self.started_at);
         let elapsed = service.clock.now().since(self.started_at);
@@ -222,7 +230,7 @@ mod tests {
         let first = service.slow_call();
         let polls = Cell::new(0);
         let mut wait = pin!(service.wait_for_no_slow_calls());
-        // It polls its future only after a wake-up.
+        // `FuturesUnordered` polls its future only after a wake-up, so `polls` counts the wake-ups.
         let mut watch = FuturesUnordered::from_iter([poll_fn(|cx| {
             polls.set(polls.get() + 1);
             wait.as_mut().poll(cx)

@@ -9,16 +9,17 @@ use crate::clock::NEVER;
 use crate::lease::Signal;
 use crate::{BootTime, Clock};
 
-/// The longest time for which a timer is set. Those of tokio are limited to about two years.
+/// The longest time for which a timer is set. A limit is needed because tokio's timers support only about two years.
 const MAX_SLEEP: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// A reusable timer. A new one for each wait would cost more than the rest of a short hold.
+/// A reusable timer. Creating a new timer for each wait would cost more than all the other work of a short hold.
 ///
-/// It stops while the host is suspended.
+/// The timer does not advance while the host is suspended.
 #[derive(Debug)]
 pub(crate) struct Timer {
     clock: Clock,
     sleep: Option<Pin<Box<Sleep>>>,
+    /// The moment for which `sleep` is set, or `NEVER` if `sleep` has to be set again.
     set_to: BootTime,
 }
 
@@ -37,7 +38,8 @@ impl Timer {
         if signal.poll(cx).is_pending() {
             return self.poll(cx, moment);
         }
-        // The clock may have jumped. The timer then has to be set again for the same moment.
+        // The signal may mean that the clock has jumped. Make the next poll set the timer again, even if it is for the
+        // same moment.
         self.set_to = NEVER;
         Poll::Ready(())
     }

@@ -1,5 +1,8 @@
-//! The backend's watches, for waiters, holders, semaphores and observers. A hint can be missing or wrong. So each of
-//! them also polls, checks a hint with a request, and delays the next watch or hint if that has found no change.
+//! Runs the backend's watches for waiters, holders, semaphores and observers.
+//!
+//! When a watch returns, that is only a hint, which can be missing or wrong. So each user of a watch also polls, and
+//! checks each hint with a request. If that request finds no change, the user delays its next watch or its response to
+//! the next hint.
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -17,8 +20,9 @@ pub(crate) enum Target {
     Holder(LockName, Option<Holder>),
 }
 
-/// Each watch is a task, so that it continues during requests, and a panic in it costs only its hint. Dropping this
-/// stops them.
+/// A set of watches, each of which yields a hint of type `H`. Dropping the set stops them.
+///
+/// Each watch is a separate task. It therefore continues during requests, and if it panics, only its hint is lost.
 pub(crate) struct Watches<H>(Option<JoinSet<H>>);
 
 impl<H> Default for Watches<H> {
@@ -28,7 +32,8 @@ impl<H> Default for Watches<H> {
 }
 
 impl Watches<Option<OwnedSemaphorePermit>> {
-    /// Starts a holder's watch, which is [paced](super::watch_pacer). Its hint is the permit to check the grant.
+    /// Starts a holder's watch, which is [paced](super::watch_pacer). When the watch returns, it yields a permit to
+    /// check the grant as its hint.
     pub(super) fn start_for_grant(&mut self, context: &Arc<ClientContext>, claim: Claim) {
         let context = Arc::clone(context);
         self.0.get_or_insert_default().spawn(async move {
@@ -51,7 +56,7 @@ impl Watches<Option<OwnedSemaphorePermit>> {
 }
 
 impl<H: Send + 'static> Watches<H> {
-    /// Starts a watch after `delay`, which yields `hint` when it returns.
+    /// Starts a watch after `delay`. When the watch returns, it yields `hint`.
     pub(crate) fn start(&mut self, context: &Arc<ClientContext>, target: Target, delay: Duration, hint: H) {
         let context = Arc::clone(context);
         self.0.get_or_insert_default().spawn(async move {

@@ -1,7 +1,9 @@
-//! Limits the work for the watches of held locks. Extensions are not limited, so they go first.
+//! Limits how fast a client starts the watches of its held locks, and how many of their hints it checks concurrently.
+//! Scheduled extensions are not limited, so they take priority.
 //!
-//! One event can affect every watch of a client: a slow call stops them, and a lost connection makes them return. A
-//! holder whose watch has to wait still detects a loss at its next extension.
+//! The limits are needed because one event can affect every watch of a client: a slow call stops all watches, and a
+//! lost connection makes all of them return. A holder whose watch has to wait still detects a loss at its next
+//! extension.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,11 +12,13 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use super::service::Service;
 use crate::{BootTime, Clock};
 
-/// How many watches start in one [`INTERVAL`]. This is a rate, since a backend does not report when a watch is set up.
+/// How many watches may start in one [`INTERVAL`]. This limits the rate of starts and not their concurrency, since a
+/// backend does not report when it has finished setting up a watch.
 const STARTS_PER_INTERVAL: u32 = 200;
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// How many hints are checked concurrently. This is not a rate, since each of those locks may be lost.
+/// How many hints may be checked concurrently. This limits concurrency and not the rate: each hint may mean that a lock
+/// is lost, so the checks should run as fast as the service responds.
 const CONCURRENT_CHECKS: usize = 256;
 
 pub(super) struct WatchPacer {
@@ -52,7 +56,8 @@ impl WatchPacer {
         interval.starts += 1;
     }
 
-    /// Waits until one more hint may be checked. The permit has to be held until the response or its timeout.
+    /// Waits until one more hint may be checked. The caller has to hold the permit until the check gets a response or
+    /// times out.
     pub(super) async fn wait_to_check(&self) -> OwnedSemaphorePermit {
         Arc::clone(&self.checks).acquire_owned().await.expect("the semaphore is never closed")
     }

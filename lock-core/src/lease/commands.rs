@@ -9,7 +9,8 @@ use super::signal::Signal;
 use crate::base::lock;
 use crate::{Release, Result};
 
-/// A request to a keeper. If it is dropped, its sender learns that there will be no reply.
+/// A request to a keeper. Dropping a command closes its reply channel, which shows the requester that there will be no
+/// reply.
 #[derive(Debug)]
 pub(crate) enum Command {
     Extend {
@@ -23,12 +24,12 @@ pub(crate) enum Command {
     Verify,
     SetOptions {
         options: HoldOptions,
-        /// Dropped when the options apply.
+        /// Dropped once the options are in effect, which notifies the requester.
         _done: oneshot::Sender<()>,
     },
 }
 
-/// A channel to a keeper. One of tokio's channels would use a kilobyte for each lock.
+/// A channel to a keeper. It replaces a tokio channel, which would use a kilobyte for each lock.
 pub(crate) struct Commands {
     pub(super) signal: Arc<Signal>,
     /// `None` once the keeper has ended.
@@ -57,14 +58,17 @@ impl Commands {
         true
     }
 
-    /// Returns the oldest command. It first drops extensions that were cancelled.
+    /// Returns the kind of the oldest command. Any extensions at the front whose callers have stopped waiting are
+    /// dropped first.
     pub(crate) fn peek(&self) -> Option<CommandKind> {
         let mut queue = lock(&self.queue);
         let queue = queue.as_mut()?;
         loop {
             match queue.front()? {
                 Command::Extend { ttl, reply } if !reply.is_closed() => return Some(CommandKind::Extend(*ttl)),
-                Command::Extend { .. } => drop(queue.pop_front()),
+                Command::Extend { .. } => {
+                    queue.pop_front();
+                }
                 Command::Release { .. } => return Some(CommandKind::Release),
                 Command::Verify => return Some(CommandKind::Verify),
                 Command::SetOptions { options, .. } => return Some(CommandKind::SetOptions(*options)),
@@ -77,7 +81,7 @@ impl Commands {
         lock(&self.queue).iter().flatten().any(|command| matches!(command, Command::Release { .. }))
     }
 
-    /// Removes the oldest command, and returns its sender if it is an extension.
+    /// Removes the oldest command. If that command is an extension, returns its reply channel.
     pub(crate) fn take_next(&self) -> Option<oneshot::Sender<Result<()>>> {
         match lock(&self.queue).as_mut()?.pop_front()? {
             Command::Extend { reply, .. } => Some(reply),
@@ -85,7 +89,7 @@ impl Commands {
         }
     }
 
-    /// Removes all commands, and returns the senders of those that wait for the release.
+    /// Removes all commands, and returns the reply channels of the `Release` commands.
     pub(crate) fn take_releases(&self) -> impl Iterator<Item = oneshot::Sender<Result<Release>>> + use<> {
         let commands = lock(&self.queue).as_mut().map(std::mem::take);
         commands.into_iter().flatten().filter_map(|command| match command {
@@ -97,7 +101,7 @@ impl Commands {
     /// Drops all commands, and refuses new ones.
     pub(crate) fn close(&self) {
         let commands = lock(&self.queue).take();
-        // After the mutex is unlocked, since their senders may continue immediately.
+        // Drop the commands only after the mutex is unlocked, since their requesters may continue immediately.
         drop(commands);
     }
 }

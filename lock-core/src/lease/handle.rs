@@ -25,12 +25,12 @@ pub struct Lease {
     owner: OwnerId,
     mode: Mode,
     token: FencingToken,
-    /// Set before the holder receives the lease, if it belongs to a permit.
+    /// The semaphore slot, if the lease belongs to a permit. It is set before the holder receives the lease.
     pub(crate) slot: OnceLock<usize>,
     /// The takeover mark that the holder has opened, if its client has a takeover delay.
     pub(crate) takeover_mark: OnceLock<u64>,
     clock: Clock,
-    /// The process whose keeper extends the lease: a fork has a copy of the lease, and no keeper.
+    /// The process whose keeper extends the lease. A forked child has a copy of the lease, but no keeper.
     process: Process,
     progress: Mutex<Progress>,
     /// Notified when the deadline moves, or the lease ends.
@@ -61,7 +61,8 @@ impl Lease {
         self.token
     }
 
-    /// Returns the slot if this is the lease of a [`Permit`](crate::Permit). Its token is comparable only within it.
+    /// Returns the semaphore slot if this is the lease of a [`Permit`](crate::Permit). A permit's fencing token can be
+    /// compared only with tokens of the same slot.
     pub fn slot(&self) -> Option<usize> {
         self.slot.get().copied()
     }
@@ -76,8 +77,8 @@ impl Lease {
         if self.is_held() { self.deadline().since(self.clock.now()) } else { Duration::ZERO }
     }
 
-    /// Returns the time at which the lease expires unless it is extended. Until then, it is valid without any further
-    /// response from the service.
+    /// Returns the time at which the lease expires unless it is extended. Until that time, the lease is valid without
+    /// any further response from the service.
     pub fn deadline(&self) -> BootTime {
         lock(&self.progress).deadline
     }
@@ -100,10 +101,10 @@ impl Lease {
         }
     }
 
-    /// Returns the error of the last extension, unless one has succeeded since. It names the server, and explains a
-    /// lease that is [at risk](LeaseState::AtRisk) or has [expired](LossReason::Expired).
+    /// Returns the error of the last failed extension, or `None` if an extension has succeeded since. The error names
+    /// the server, and explains why a lease is [at risk](LeaseState::AtRisk) or has [expired](LossReason::Expired).
     ///
-    /// If a lease has expired without such an error, the process was probably paused, or did not extend it.
+    /// If a lease has expired without such an error, the process was probably paused, or did not extend the lease.
     pub fn last_failure(&self) -> Option<Error> {
         if self.process.is_current() { lock(&self.progress).last_failure.clone() } else { None }
     }
@@ -137,7 +138,7 @@ impl Lease {
     pub(crate) async fn wait_for<T>(&self, check: impl Fn() -> Option<T>) -> T {
         loop {
             let mut changed = pin!(self.changed.notified());
-            // Before the check: a change between the two must not be missed.
+            // Subscribe before the check, so that a change between the check and the wait is not missed.
             changed.as_mut().enable();
             if let Some(found) = check() {
                 return found;
@@ -149,7 +150,7 @@ impl Lease {
 
 /// The methods for the keeper and the guard.
 impl Lease {
-    /// Creates the lease of a `claim` that has been granted. Its changes wake the keeper through `signal`.
+    /// Creates the lease of a `claim` that has been granted. Changes to the lease wake the keeper through `signal`.
     pub(crate) fn new(
         claim: &Claim,
         validity: Validity,
@@ -174,7 +175,8 @@ impl Lease {
         }
     }
 
-    /// Returns the longest TTL that an extension may request, if the backend fixes the TTL at acquisition.
+    /// Returns the longest TTL that an extension may request. This limit applies only to a backend that fixes the TTL
+    /// at acquisition.
     pub(crate) fn longest_ttl(&self) -> Duration {
         lock(&self.progress).longest_ttl
     }
@@ -198,7 +200,7 @@ impl Lease {
         self.changed.notify_waiters();
     }
 
-    /// Returns whether this failure is the first that puts the lease at risk.
+    /// Records that an extension has failed. Returns whether this failure is the first that puts the lease at risk.
     pub(crate) fn record_failed_extension(&self, error: Error) -> bool {
         let mut progress = lock(&self.progress);
         progress.last_failure = Some(error);
@@ -227,17 +229,19 @@ impl Lease {
         }
     }
 
-    /// Ends the lease, if nothing has ended it before, and wakes the keeper. Returns the reason if it is lost.
-    pub(crate) fn end(&self, end: End) -> Option<LossReason> {
+    /// Ends the lease unless it has already ended, and wakes the keeper. Returns the reason for the loss, or `None` if
+    /// the lease was released.
+    pub(crate) fn end(&self, requested_end: End) -> Option<LossReason> {
         let loss = {
             let mut progress = lock(&self.progress);
-            if let Some(end) = progress.end {
+            if let Some(earlier_end) = progress.end {
                 drop(progress);
                 self.commands.signal.notify();
-                return end.loss();
+                return earlier_end.loss();
             }
-            // After the deadline the lease is lost, whatever ends it now: another thread may have seen that.
-            let end = progress.loss(self.clock.now()).map_or(end, End::Lost);
+            // After the deadline, the lease counts as lost regardless of `requested_end`, since another thread may
+            // already have seen it as lost.
+            let end = progress.loss(self.clock.now()).map_or(requested_end, End::Lost);
             progress.end = Some(end);
             let hold = progress.hold.take();
             if hold.is_some()
@@ -293,7 +297,8 @@ impl Lease {
             return;
         }
         self.metrics.count_release(release);
-        // A retry, or a request that arrives after the deadline, may also find no grant. That is not a loss.
+        // A missing grant is a loss only if the first release request finds it missing before the deadline. A retry, or
+        // a request that arrives after the deadline, can find no grant even though nothing was lost.
         if matches!(release, Ok(Release::NotHeld)) && self.clock.now() < progress.deadline {
             progress.was_gone = true;
             drop(progress);
@@ -302,7 +307,7 @@ impl Lease {
         }
     }
 
-    /// Returns the result of the release, for a call after the keeper has ended.
+    /// Returns the result for a call of `release` that is made after the keeper has ended. This sends no request.
     pub(crate) fn release(&self) -> Result<Release> {
         match &lock(&self.progress).release {
             Some(Ok(_)) => Ok(Release::NotHeld),
@@ -330,7 +335,7 @@ impl fmt::Debug for Lease {
     }
 }
 
-/// A lease on its way to the caller. Dropping it releases the lock.
+/// A lease that the caller has not received yet. Dropping it releases the lock.
 pub(crate) struct PendingLease(Option<Arc<Lease>>);
 
 impl PendingLease {

@@ -5,9 +5,9 @@ use std::time::Duration;
 pub(crate) enum LeaseStatus {
     /// Nothing has ended the lease, although its deadline may have passed. This is also the status before the grant.
     Active,
-    /// The holder has released it.
+    /// The holder has released the lease.
     Released,
-    /// It was dropped before the application received it, so `min_hold` does not apply.
+    /// The lease was dropped before the application received it, so `min_hold` does not apply.
     Unused,
     Lost,
 }
@@ -17,7 +17,7 @@ pub(crate) enum CommandKind {
     /// Requests an extension with this TTL.
     Extend(Duration),
     Verify,
-    /// Replaces the options, whose times count from now.
+    /// Replaces the options. The new `min_hold` and `max_hold` count from the moment of the replacement.
     SetOptions(HoldOptions),
     Release,
 }

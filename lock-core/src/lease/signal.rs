@@ -6,7 +6,8 @@ use futures_util::task::AtomicWaker;
 
 use crate::base::Inbox;
 
-/// Wakes one keeper after a change that concerns its claim. The keeper finds out what has changed.
+/// Wakes one keeper after a change that concerns its claim. The signal carries no data, so the keeper has to check what
+/// has changed.
 #[derive(Debug, Default)]
 pub(crate) struct Signal {
     is_set: AtomicBool,
@@ -20,7 +21,8 @@ impl Signal {
     }
 
     pub(crate) fn notify(&self) {
-        // A swap and not a store: after two concurrent calls, the keeper must see the changes of both.
+        // This must be a swap, and not a store. After two concurrent calls, the keeper must see the changes that both
+        // callers made, and a store would guarantee that only for the later caller.
         self.is_set.swap(true, Ordering::AcqRel);
         if let Some(keeper) = self.keeper.take() {
             self.inbox.wake(keeper);

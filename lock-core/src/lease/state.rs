@@ -13,12 +13,13 @@ pub(super) struct Progress {
     pub(super) longest_ttl: Duration,
     /// When `max_hold` expires.
     pub(super) limit: BootTime,
-    /// The error of the last extension, unless one has succeeded since.
+    /// The error of the last failed extension, unless an extension has succeeded since.
     pub(super) last_failure: Option<Error>,
     pub(super) was_risk_logged: bool,
     /// Whether the caller has received the guard.
     pub(super) was_received: bool,
-    /// Set from the moment that the guard is received until the lease ends.
+    /// Records the hold in the metrics. It is set from the moment that the caller receives the guard until the lease
+    /// ends.
     pub(super) hold: Option<Hold>,
     pub(super) end: Option<End>,
     /// The response to the last release request.
@@ -75,7 +76,8 @@ impl Progress {
         }
     }
 
-    /// A lease expires at its deadline, even if no end has been recorded yet.
+    /// Returns why the lease is lost, if it is. A lease is lost from its deadline on, even if `end` has not been set
+    /// yet.
     pub(super) fn loss(&self, now: BootTime) -> Option<LossReason> {
         match self.end {
             Some(end) => end.loss(),

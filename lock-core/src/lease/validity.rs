@@ -4,7 +4,7 @@ use std::time::Duration;
 use crate::BootTime;
 use crate::clock::NEVER;
 
-/// The client's clock may run slower than the service's by one part in this many, far more than quartz clocks drift.
+/// The client's clock may run slower than the service's clock by up to `1 / DRIFT`. Real quartz clocks drift far less.
 const DRIFT: u32 = 500;
 
 /// The allowance for clocks that count in milliseconds.
@@ -30,17 +30,18 @@ impl Validity {
         Self { deadline: self.deadline.min(limit), limit, ..self }
     }
 
-    /// Applies the TTL that was granted to the request of `confirmed_at`. A lease is never shortened.
+    /// Moves the deadline, given the `ttl` that the service granted to the request that was sent at `confirmed_at`. The
+    /// deadline never moves backwards.
     pub(crate) fn extend(&mut self, ttl: Duration) {
         self.deadline = expiry(self.confirmed_at, ttl).max(self.deadline).min(self.limit);
         self.ttl = ttl;
     }
 }
 
-/// Returns until when a grant of `ttl` is certainly valid, if it was requested at `sent_at`.
+/// Returns the time until which a grant of `ttl` is certainly valid, if it was requested at `sent_at`.
 ///
-/// It counts from before the request, since the response may have been delayed for any time. See "Is the algorithm
-/// asynchronous?" in <https://redis.io/docs/latest/develop/use/patterns/distributed-locks/>.
+/// The TTL counts from before the request was sent, since the response may have been delayed for any length of time.
+/// See "Is the algorithm asynchronous?" in <https://redis.io/docs/latest/develop/use/patterns/distributed-locks/>.
 fn expiry(sent_at: BootTime, ttl: Duration) -> BootTime {
     sent_at + ttl.saturating_sub(ttl / DRIFT).saturating_sub(ROUNDING)
 }

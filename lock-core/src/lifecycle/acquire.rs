@@ -16,12 +16,13 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AcquireOptions {
     pub(crate) deadline: BootTime,
-    /// Suspends the deadline until the first response, unless the claim has to queue.
+    /// Whether the deadline is ignored until the first response has arrived. This no longer applies once the claim has
+    /// to wait in a queue of the client.
     pub(crate) finishes_first_attempt: bool,
     /// Whether the service has just responded to the same caller.
     pub(crate) follows_response: bool,
-    /// Until this time, a [short-lived error](Error::is_short_lived) does not count as the first response, nor as the
-    /// single attempt.
+    /// Until this time, a request that fails with a [short-lived error](Error::is_short_lived) is retried. Such a
+    /// failure counts neither as the first response, nor as the single attempt of a claim that may not queue.
     pub(crate) retries_until: Option<BootTime>,
 }
 
@@ -32,11 +33,12 @@ pub(super) struct Acquisition {
     next_log: BootTime,
     /// False once the caller has had its reply, or has gone.
     has_caller: bool,
-    /// A wait that ends without a response is an outage, and not a timeout.
+    /// Decides which error the caller gets at the deadline. Without a response, that is an outage, and not a timeout.
     last_response: LastResponse,
-    /// Whether its own last request has failed.
+    /// Whether this claim's last request has failed.
     is_retry: bool,
-    /// Whether the next attempt waits for the release of a replaced claim. Otherwise those would pile up in an outage.
+    /// Whether the next attempt has to wait until the claim's previous owner ID is released. Without this wait, such
+    /// releases would pile up during an outage.
     awaits_old_claim: bool,
     rejections: Rejections,
     polling: Polling,
@@ -58,7 +60,7 @@ enum LastResponse {
     Failed(Error),
 }
 
-/// Breaks when the acquisition has ended, with or without a grant.
+/// `Break` means that the acquisition has ended. It holds the lease's validity after a grant, and otherwise `None`.
 type Flow = ControlFlow<Option<Validity>>;
 
 impl Acquisition {
@@ -78,12 +80,13 @@ impl Acquisition {
 
     pub(super) fn handle(&mut self, step: &mut Step<'_>, event: Event) -> Flow {
         let flow = self.decide(step, event);
-        if flow.is_break() && self.polling.next_attempt() != NEVER {
+        let may_have_watch = self.polling.next_attempt() != NEVER;
+        if flow.is_break() && may_have_watch {
             step.act(Action::Watch(None));
         }
         if let Break(None) = flow {
-            if matches!(self.state, State::Delayed { .. }) && !step.at.is_closing {
-                step.act(Action::ShedAcquire((step.at.no_response)()));
+            if matches!(self.state, State::Delayed { .. }) && !step.conditions.is_closing {
+                step.act(Action::ShedAcquire((step.conditions.no_response)()));
             }
             step.act(Action::LeaveQueue(None));
         }
@@ -91,10 +94,10 @@ impl Acquisition {
     }
 
     fn decide(&mut self, step: &mut Step<'_>, event: Event) -> Flow {
-        if step.at.is_caller_gone {
+        if step.conditions.is_caller_gone {
             self.has_caller = false;
         }
-        self.next_log = self.next_log.min(step.at.now + LOG_INTERVAL);
+        self.next_log = self.next_log.min(step.now + LOG_INTERVAL);
         match (&mut self.state, event) {
             (&mut State::Acquiring { sent_at, .. }, Event::AcquireResponse(response)) => {
                 return self.on_response(step, sent_at, response);
@@ -110,10 +113,11 @@ impl Acquisition {
         match self.state {
             State::Queued { has_waited } => return self.send_if_at_front(step, has_waited),
             State::Acquiring { is_overdue, .. } => {
-                // The request continues without a caller, since its response shows what has to be released.
-                if self.end_wait_if_due(step, Self::outage).is_break() {
+                let has_wait_ended = self.end_wait_if_due(step, Self::outage).is_break();
+                // The request outlives the wait, since its response shows what has to be released.
+                if has_wait_ended {
                     step.act(Action::BeginCleanup);
-                    if is_overdue && step.at.settings.has_partial_grants {
+                    if is_overdue && step.settings.has_partial_grants {
                         step.act(Action::TimeOutAcquire);
                     }
                 }
@@ -121,8 +125,11 @@ impl Acquisition {
             }
             State::BackingOff | State::Replacing | State::Delayed { .. } => self.end_wait_if_due(step, Self::outage)?,
         }
-        if self.state == State::BackingOff && !self.polling.is_due(step.at.now) {
-            return Continue(());
+        if self.state == State::BackingOff {
+            self.polling.record_trigger(step.now);
+            if step.now < self.polling.next_attempt() {
+                return Continue(());
+            }
         }
         if self.awaits_old_claim {
             self.state = State::Replacing;
@@ -132,20 +139,22 @@ impl Acquisition {
         self.send_if_at_front(step, has_waited)
     }
 
-    /// Even the shortest wait sends one request if no other waiter is ahead, and the request is admitted.
+    /// Sends an acquire request if no other waiter of the client is ahead, and the request is admitted. It does so even
+    /// if the deadline has passed, so that a very short wait still makes one attempt.
     fn send_if_at_front(&mut self, step: &mut Step<'_>, has_waited: bool) -> Flow {
-        if step.remote.claim.may_queue && !step.at.is_at_front {
+        if step.remote.claim.may_queue && !step.conditions.is_at_front {
             self.state = State::Queued { has_waited: true };
             self.options.finishes_first_attempt = false;
             return self.end_wait_if_due(step, Self::outage_in_queue);
         }
-        if step.remote.claim.may_queue && step.at.is_closing {
+        if step.remote.claim.may_queue && step.conditions.is_closing {
             // The client is releasing its locks, and its own waiters must not acquire them.
             return self.reply(step, Reply::Closed);
         }
         if has_waited && matches!(self.last_response, LastResponse::None) {
-            // The wait may be almost over. If it ends during the first request, the previous waiter's response counts.
-            self.last_response = match &step.at.queue_outage {
+            // After its time in the client's queue, this claim may be close to its deadline. Adopt the previous
+            // waiter's last response, which then decides the error if the deadline passes during the first request.
+            self.last_response = match &step.conditions.queue_outage {
                 Some(outage) => LastResponse::Failed(outage.clone()),
                 None => LastResponse::Contended,
             };
@@ -155,10 +164,10 @@ impl Acquisition {
             Admission::Shed if self.is_single(step) => return self.fail_unsent(step),
             Admission::Delayed | Admission::Shed => return self.delay(step),
         }
-        self.state = State::Acquiring { sent_at: step.at.now, is_overdue: false };
-        step.remote.on_acquire_sent(step.at.highest_token);
+        self.state = State::Acquiring { sent_at: step.now, is_overdue: false };
+        step.remote.on_acquire_sent(step.conditions.highest_token);
         if self.options.deadline != NEVER {
-            step.remote.claim.remaining_wait = self.options.deadline.since(step.at.now);
+            step.remote.claim.remaining_wait = self.options.deadline.since(step.now);
         }
         step.act(Action::SendAcquire);
         if !self.has_caller {
@@ -167,10 +176,11 @@ impl Acquisition {
         Continue(())
     }
 
-    /// Returns whether `op_timeout` limits the wait for admission, in place of the deadline.
+    /// Returns whether admission control treats the request as a single attempt. Its wait for admission is then limited
+    /// by `op_timeout` instead of the deadline.
     fn is_single(&self, step: &Step<'_>) -> bool {
         let AcquireOptions { deadline, finishes_first_attempt, .. } = self.options;
-        !step.remote.claim.may_queue || (finishes_first_attempt && deadline < step.at.now + step.at.settings.op_timeout)
+        !step.remote.claim.may_queue || (finishes_first_attempt && deadline < step.now + step.settings.op_timeout)
     }
 
     fn request_admission(&self, step: &Step<'_>, has_waited: bool) -> Admission {
@@ -189,13 +199,14 @@ impl Acquisition {
         step.admit(class, self.options.deadline)
     }
 
+    /// Enters or stays in `Delayed`, because the request has not been admitted.
     fn delay(&mut self, step: &mut Step<'_>) -> Flow {
         let overdue_at = match self.state {
             State::Delayed { overdue_at } => overdue_at,
             _ => self.begin_delay(step),
         };
         self.state = State::Delayed { overdue_at };
-        if step.at.now >= overdue_at {
+        if step.now >= overdue_at {
             if self.is_single(step) {
                 return self.fail_unsent(step);
             }
@@ -205,37 +216,39 @@ impl Acquisition {
         self.end_wait_if_due(step, Self::outage)
     }
 
-    /// Returns when the request will be overdue.
+    /// Starts the wait for admission. Returns the time at which the request will be overdue.
     fn begin_delay(&mut self, step: &mut Step<'_>) -> BootTime {
         if !self.is_single(step) {
             self.options.finishes_first_attempt = false;
         }
         if self.is_retry {
-            // A watch sends requests too.
+            // Stop the watch while the retry is delayed, since a watch sends requests too.
             step.act(Action::Watch(None));
         }
         if self.state == (State::Queued { has_waited: false }) {
-            // A response to another call does not show that this lock is held.
+            // This claim has sent no request yet. Forget the response that `follows_response` stands for: it was for
+            // another call, and does not show that this lock is held.
             self.last_response = LastResponse::None;
         }
         if self.is_single(step) {
-            return step.at.now + step.at.settings.op_timeout;
+            return step.now + step.settings.op_timeout;
         }
         match self.last_response {
-            LastResponse::Contended => step.at.now + step.at.settings.overdue,
-            LastResponse::None | LastResponse::Failed(_) => step.at.now,
+            LastResponse::Contended => step.now + step.settings.overdue,
+            LastResponse::None | LastResponse::Failed(_) => step.now,
         }
     }
 
+    /// Fails a single attempt that was never admitted, unless its error may still be retried.
     fn fail_unsent(&mut self, step: &mut Step<'_>) -> Flow {
-        let error = (step.at.no_response)();
-        if self.retries_short_lived(step.at.now, &error) {
+        let error = (step.conditions.no_response)();
+        if self.retries_short_lived(step.now, &error) {
             return self.retry_after(step, &error);
         }
         self.reply(step, Reply::Failed(error))
     }
 
-    /// The last response no longer shows that the lock is held.
+    /// Reports an outage. Once a response is overdue, an earlier `Contended` no longer shows that the lock is held.
     fn on_overdue(&mut self, step: &mut Step<'_>) {
         if matches!(self.last_response, LastResponse::Contended) {
             self.last_response = LastResponse::None;
@@ -244,9 +257,9 @@ impl Acquisition {
     }
 
     fn on_response(&mut self, step: &mut Step<'_>, sent_at: BootTime, response: Result<Attempt>) -> Flow {
-        step.remote.on_acquire_response(step.at.now, &step.at.settings.capabilities, &response);
-        let is_short_lived = response.as_ref().is_err_and(|error| self.retries_short_lived(step.at.now, error));
-        if !is_short_lived {
+        step.remote.on_acquire_response(step.now, &step.settings.capabilities, &response);
+        let is_retried_as_short_lived = response.as_ref().is_err_and(|error| self.retries_short_lived(step.now, error));
+        if !is_retried_as_short_lived {
             self.options.finishes_first_attempt = false;
             self.options.retries_until = None;
         }
@@ -266,18 +279,21 @@ impl Acquisition {
                 if may_retry {
                     step.act(Action::ReportOutage(Some(error.clone())));
                 }
-                let continues = is_short_lived || (may_retry && self.rejections.tolerates(&error, step.at.now));
+                let continues = is_retried_as_short_lived || (may_retry && self.rejections.tolerates(&error, step.now));
                 if !continues || !self.has_caller {
                     return self.reply(step, Reply::Failed(error));
                 }
                 step.act(Action::LogRetry(error.clone().in_context(format_args!("lock {:?}", step.remote.claim.name))));
-                self.awaits_old_claim = if step.at.settings.has_partial_grants { replace_claim(step) } else { false };
+                self.awaits_old_claim = if step.settings.has_partial_grants { replace_claim(step) } else { false };
                 self.retry_after(step, &error)
             }
         }
     }
 
-    /// The retry keeps the claim. A new one could find the lock held by this one, whose response was lost.
+    /// Returns whether `error` is short-lived, and can be retried before `retries_until`.
+    ///
+    /// Such a retry reuses the claim. If the failed request was granted and only its response was lost, a new claim
+    /// would find the lock held by this claim.
     fn retries_short_lived(&self, now: BootTime, error: &Error) -> bool {
         let retry_at = now + error.retry_delay(Duration::ZERO);
         error.is_short_lived() && self.options.retries_until.is_some_and(|until| retry_at < until)
@@ -288,7 +304,7 @@ impl Acquisition {
             return self.reply(step, Reply::Failed(error));
         }
         let validity = Validity::new(sent_at, grant.ttl);
-        if step.at.now < validity.deadline {
+        if step.now < validity.deadline {
             return Break(Some(validity));
         }
         let message = format!("the response arrived after the granted TTL of {:?} had expired", grant.ttl);
@@ -314,16 +330,17 @@ impl Acquisition {
         self.end_wait_if_due(step, Self::outage)
     }
 
-    /// Replies if the client is closing or the deadline has passed. Breaks if the caller no longer waits.
+    /// Replies to the caller if the client is closing or the deadline has passed. Returns `Break` if the caller is no
+    /// longer waiting. At the deadline, `outage` is called to compute the error for the reply.
     fn end_wait_if_due(&mut self, step: &mut Step<'_>, outage: fn(&Self, &Step<'_>) -> Option<Error>) -> Flow {
-        if step.at.is_closing {
+        if step.conditions.is_closing {
             return self.reply(step, Reply::Closed);
         }
-        if step.at.now >= self.options.deadline && !self.options.finishes_first_attempt {
+        if step.now >= self.options.deadline && !self.options.finishes_first_attempt {
             return self.reply(step, Reply::TimedOut(outage(self, step)));
         }
-        if self.has_caller && step.at.now >= self.next_log {
-            self.next_log = step.at.now + LOG_INTERVAL;
+        if self.has_caller && step.now >= self.next_log {
+            self.next_log = step.now + LOG_INTERVAL;
             step.act(Action::LogWaiting);
         }
         if self.has_caller { Continue(()) } else { Break(None) }
@@ -340,16 +357,17 @@ impl Acquisition {
     /// Returns the error for a wait that ends now, or `None` if the last response has shown the lock to be held.
     fn outage(&self, step: &Step<'_>) -> Option<Error> {
         match &self.last_response {
-            LastResponse::None => Some((step.at.no_response)()),
+            LastResponse::None => Some((step.conditions.no_response)()),
             LastResponse::Contended => None,
             LastResponse::Failed(error) => Some(error.clone()),
         }
     }
 
-    /// Like [`outage`](Self::outage), for a claim behind another waiter. Its own requests count only if they have left
-    /// something to release.
+    /// Like [`outage`](Self::outage), for a claim that is behind another waiter in the client's queue. An outage that
+    /// the queue's front has reported comes first. Failures of the claim's own requests count only if those requests
+    /// have left something to release.
     fn outage_in_queue(&self, step: &Step<'_>) -> Option<Error> {
-        if let Some(outage) = &step.at.queue_outage {
+        if let Some(outage) = &step.conditions.queue_outage {
             return Some(outage.clone());
         }
         let own_outage = self.outage(step);
@@ -367,7 +385,8 @@ impl Acquisition {
     }
 }
 
-/// Continues with a new owner ID, since no request may follow a release. Returns whether the old one needs a release.
+/// Gives the claim a new owner ID, so that the old ID can be released: no request may use an owner ID after its
+/// release. Returns whether the old ID needs a release.
 fn replace_claim(step: &mut Step<'_>) -> bool {
     let old = step.remote.replace().map(Box::new);
     let needs_release = old.is_some();

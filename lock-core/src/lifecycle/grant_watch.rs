@@ -1,4 +1,5 @@
-//! When a holder watches its grant. A hint only prompts an extension, whose response shows whether the grant exists.
+//! Decides when a holder watches its grant. A hint from the watch does not end the lease. It only triggers an
+//! extension, whose response shows whether the grant still exists.
 use std::time::Duration;
 
 use super::interface::{Action, Step};
@@ -6,7 +7,8 @@ use crate::base::{Backoff, HINT_BACKOFF};
 use crate::clock::NEVER;
 use crate::{BootTime, Place, Watching};
 
-/// How long a lock is held before it is watched. Most are held only briefly, and a watch would cost more than the rest.
+/// How long a lock is held before its watch starts. Most locks are held only briefly, and for those a watch would cost
+/// more than all other work together.
 const FIRST_DELAY: Duration = Duration::from_millis(100);
 
 /// A watch that has lasted this long resets the backoff between watches.
@@ -17,18 +19,20 @@ pub(super) struct GrantWatch {
     state: State,
     starts_at: BootTime,
     pub(super) has_hint: bool,
-    /// Makes wrong hints less and less frequent.
+    /// The delay before the next watch. It grows after each hint, so that wrong hints become less and less frequent.
     backoff: Backoff,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum State {
     Scheduled,
-    /// The service may never have registered a watch that has run during an outage.
     Running {
         place: Option<Place>,
+        /// Whether extensions are failing. If so, the service may never have registered the watch, so the watch is
+        /// restarted after the outage.
         is_in_outage: bool,
     },
+    /// The watch has returned a hint, and an extension is checking the grant.
     Verifying,
 }
 
@@ -56,7 +60,8 @@ impl GrantWatch {
         self.has_hint = false;
     }
 
-    /// Replaces a watch that has returned or is outdated. It is called between extensions.
+    /// Restarts a watch that is outdated, or schedules a new watch if the last one has returned. The holder calls this
+    /// between extensions. `is_failing` says whether the last extension has failed.
     pub(super) fn renew(&mut self, step: &mut Step<'_>, ttl: Duration, is_failing: bool) {
         if let State::Running { place, is_in_outage } = &mut self.state {
             let has_recovered = *is_in_outage && !is_failing;
@@ -66,7 +71,7 @@ impl GrantWatch {
             }
         } else if self.state == State::Verifying {
             self.backoff.max = ttl / 3;
-            self.starts_at = step.at.now + self.backoff.advance();
+            self.starts_at = step.now + self.backoff.advance();
             self.state = State::Scheduled;
         }
     }

@@ -10,12 +10,13 @@ use crate::clock::NEVER;
 use crate::lease::{CommandKind, HoldOptions, LeaseStatus, Validity};
 use crate::{BootTime, Error, Extension, LossReason, Result};
 
-/// When a lease is extended, as a share of a third of its TTL. It is random, so that locks that were acquired together,
-/// or extended together after an outage, drift apart.
+/// The time until the first extension, as a fraction of the regular interval, which is a third of the TTL. The fraction
+/// is chosen at random from this range, so that the extensions of locks that were acquired together drift apart.
 const FIRST_EXTENSION: Range<f32> = 0.2..1.0;
+/// The same fraction for each later extension. It spreads out locks that were extended together after an outage.
 const NEXT_EXTENSION: Range<f32> = 0.9..1.1;
 
-/// The most by which an extension is advanced to coincide with others.
+/// An extension is sent at most this much earlier, so that it coincides with the extensions of other locks.
 const MAX_ALIGNMENT: Duration = Duration::from_millis(256);
 
 #[derive(Clone, Debug)]
@@ -33,12 +34,14 @@ pub(super) struct Hold {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Held,
-    /// The request stays pending after `until`, and a later response still counts.
+    /// The holder waits for the response to `request`, and treats it as failed at `until`. The request is not cancelled
+    /// then, and a response that arrives later still counts.
     Extending {
         request: ExtendRequest,
         until: BootTime,
     },
-    /// With all responses, the release need not allow for requests that are still in flight.
+    /// The hold has ended, and the release waits for the pending extensions, but not beyond `until`. If all of their
+    /// responses arrive, the release does not have to guard against requests that are still in flight.
     Draining {
         until: BootTime,
     },
@@ -48,7 +51,7 @@ enum State {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Extend,
-    /// It checks that the grant exists, and does not move the deadline.
+    /// The request only checks that the grant exists, and does not move the deadline.
     Verify,
 }
 
@@ -58,10 +61,10 @@ impl Hold {
             state: State::Held,
             validity,
             auto_extend: false,
-            min_hold_until: step.at.now,
+            min_hold_until: step.now,
             extend_at: NEVER,
             is_failing: false,
-            watch: GrantWatch::new(step.at.now),
+            watch: GrantWatch::new(step.now),
         };
         hold.set_options(step, options);
         step.act(Action::Grant(hold.validity));
@@ -69,32 +72,32 @@ impl Hold {
     }
 
     fn set_options(&mut self, step: &Step<'_>, options: HoldOptions) {
-        self.validity = self.validity.limited_to(options.max_hold.map_or(NEVER, |max| step.at.now + max));
+        self.validity = self.validity.limited_to(options.max_hold.map_or(NEVER, |max| step.now + max));
         self.auto_extend = options.auto_extend;
-        self.min_hold_until = step.at.now + options.min_hold;
+        self.min_hold_until = step.now + options.min_hold;
         self.extend_at = NEVER;
         self.schedule_extension(step, FIRST_EXTENSION);
     }
 
-    /// Breaks when the grant is to be released.
+    /// Returns `Break` when the grant has to be released.
     pub(super) fn handle(&mut self, step: &mut Step<'_>, event: Event) -> ControlFlow<()> {
-        let now = step.at.now;
+        let now = step.now;
         match (self.state, event) {
             (_, Event::ExtendResponse(request, response)) => self.on_response(step, request, response),
             (_, Event::Hint) => self.watch.has_hint = true,
             (State::Extending { request, until }, _) if now >= until => {
-                self.on_failure(step, request, (step.at.no_response)());
+                self.on_failure(step, request, (step.conditions.no_response)());
             }
             (State::Draining { until }, _) if now >= until => {
-                step.remote.on_cancelled(now, &step.at.settings.capabilities);
-                // A request that has not started yet would otherwise follow the release.
+                step.remote.on_cancelled(now, &step.settings.capabilities);
+                // Cancel the extensions, since one that has not started yet would otherwise be sent after the release.
                 step.act(Action::CancelExtensions);
             }
             _ => {}
         }
-        if now >= self.ends_at(step.at) {
+        if now >= self.ends_at(step.conditions) {
             self.end(step, LossReason::Expired);
-        } else if step.at.is_closing {
+        } else if step.conditions.is_closing {
             self.end(step, LossReason::Closed);
         } else if self.state == State::Held {
             self.start_due_work(step);
@@ -108,9 +111,9 @@ impl Hold {
     /// Starts the first of these that is due: the scheduled extension, a command, the watch, or the check of a hint.
     fn start_due_work(&mut self, step: &mut Step<'_>) {
         self.watch.renew(step, self.validity.ttl, self.is_failing);
-        match step.at.command {
-            _ if step.at.now >= self.extend_at => self.send(step, step.remote.claim.ttl, Purpose::Extend),
-            Some(CommandKind::Extend(_)) if step.at.lease != LeaseStatus::Active => {
+        match step.conditions.command {
+            _ if step.now >= self.extend_at => self.send(step, step.remote.claim.ttl, Purpose::Extend),
+            Some(CommandKind::Extend(_)) if step.conditions.lease != LeaseStatus::Active => {
                 step.act(Action::TakeCommand);
                 step.act(Action::ReportExtension(None));
             }
@@ -127,9 +130,9 @@ impl Hold {
                 step.act(Action::ExtendLease(self.validity));
                 step.act(Action::TakeCommand);
             }
-            _ if step.at.now >= self.watch.next_start() => self.watch.start(step, self.is_failing),
+            _ if step.now >= self.watch.next_start() => self.watch.start(step, self.is_failing),
             _ if self.watch.has_hint => {
-                self.watch.follow_hint(step.at.now);
+                self.watch.follow_hint(step.now);
                 self.verify(step);
             }
             Some(CommandKind::Release) | None => {}
@@ -141,32 +144,32 @@ impl Hold {
         if self.auto_extend {
             self.send(step, step.remote.claim.ttl, Purpose::Extend);
         } else {
-            let remaining = self.validity.deadline.since(step.at.now).max(step.at.settings.capabilities.ttl_min);
+            let remaining = self.validity.deadline.since(step.now).max(step.settings.capabilities.ttl_min);
             self.send(step, remaining, Purpose::Verify);
         }
     }
 
-    /// Sends an extension, and waits for only a part of the TTL, so that there is time for a retry.
+    /// Sends an extension. The holder waits for its response for only a part of the TTL, which leaves time for a retry.
     fn send(&mut self, step: &mut Step<'_>, ttl: Duration, purpose: Purpose) {
         let moves_deadline = purpose == Purpose::Extend;
-        let is_last_retry = step.at.now >= self.last_retry(step);
-        let request = ExtendRequest { sent_at: step.at.now, ttl, timeout: ttl / 2, is_last_retry, moves_deadline };
-        let timeout = step.at.settings.op_timeout.min(self.validity.ttl / 4).max(min_interval(step));
-        self.state = State::Extending { request, until: self.retry_by(step, request).min(step.at.now + timeout) };
+        let is_last_retry = step.now >= self.last_retry(step);
+        let request = ExtendRequest { sent_at: step.now, ttl, timeout: ttl / 2, is_last_retry, moves_deadline };
+        let max_wait = step.settings.op_timeout.min(self.validity.ttl / 4).max(min_interval(step));
+        self.state = State::Extending { request, until: self.retry_by(step, request).min(step.now + max_wait) };
         step.remote.on_extend_sent(ttl);
         step.act(Action::SendExtend(request));
     }
 
     fn on_response(&mut self, step: &mut Step<'_>, request: ExtendRequest, response: Result<Extension>) {
-        step.remote.on_extend_response(step.at.now, &step.at.settings.capabilities, request.ttl, &response);
+        step.remote.on_extend_response(step.now, &step.settings.capabilities, request.ttl, &response);
         match response {
-            // A later request has overtaken this one.
+            // A request that was sent later has already succeeded, so this response is outdated.
             Ok(Extension::Extended { .. }) if request.sent_at < self.validity.confirmed_at => {}
             Ok(Extension::Extended { ttl, place, .. }) => {
                 step.remote.claim.place = place;
                 self.validity.confirmed_at = request.sent_at;
                 if request.moves_deadline {
-                    if step.at.now >= self.validity.deadline || step.at.lease == LeaseStatus::Lost {
+                    if step.now >= self.validity.deadline || step.conditions.lease == LeaseStatus::Lost {
                         return self.end(step, LossReason::Expired);
                     }
                     self.validity.extend(ttl);
@@ -185,11 +188,11 @@ impl Hold {
     }
 
     fn on_failure(&mut self, step: &mut Step<'_>, request: ExtendRequest, error: Error) {
-        let now = step.at.now;
+        let now = step.now;
         let backoff = extension_backoff(self.validity.ttl).max(min_interval(step));
-        let is_active = step.at.lease == LeaseStatus::Active;
+        let is_active = step.conditions.lease == LeaseStatus::Active;
         let remaining = if is_active { self.validity.deadline.since(now) } else { Duration::ZERO };
-        // A requested delay must leave time for a retry before the lease expires.
+        // Even if the backend requests a longer delay, leave time for a retry before the lease expires.
         let delay = error.retry_delay(backoff).clamp(min_interval(step), backoff.max(remaining / 4 * 3));
         let retry_at = self.retry_by(step, request).min(now + delay);
         let result_counts = self.finish(step, request, Some(Err(error)));
@@ -201,7 +204,11 @@ impl Hold {
         }
     }
 
-    /// Returns to `Held` if `request` is the awaited one. Returns whether its result counts; that of a check does not.
+    /// If the holder is waiting for `request`, changes the state to `Held` and reports `result`, which is `None` if the
+    /// lease has ended first.
+    ///
+    /// Returns whether the result counts. It does not count if the holder is no longer waiting for `request`, or if
+    /// `request` only checked the grant. Nothing is reported in those cases.
     fn finish(&mut self, step: &mut Step<'_>, request: ExtendRequest, result: Option<Result<()>>) -> bool {
         if !matches!(self.state, State::Extending { request: awaited, .. } if awaited == request) {
             return false;
@@ -213,14 +220,14 @@ impl Hold {
         request.moves_deadline
     }
 
-    /// Starts draining. The `reason` applies only if the holder has not released the lease.
+    /// Ends the hold, and enters `Draining`. The lease is lost for `reason`, unless the holder has already released it.
     fn end(&mut self, step: &mut Step<'_>, reason: LossReason) {
         if matches!(self.state, State::Draining { .. }) {
             return;
         }
         let is_outage = self.is_failing && reason == LossReason::Expired;
-        if matches!(step.at.lease, LeaseStatus::Active | LeaseStatus::Lost) {
-            let outage = if is_outage { Some((step.at.no_response)()) } else { None };
+        if matches!(step.conditions.lease, LeaseStatus::Active | LeaseStatus::Lost) {
+            let outage = if is_outage { Some((step.conditions.no_response)()) } else { None };
             step.act(Action::EndLease(reason, outage));
         }
         if let State::Extending { request, .. } = self.state {
@@ -228,23 +235,25 @@ impl Hold {
         }
         step.act(Action::Watch(None));
         step.act(Action::BeginCleanup);
-        let may_block = step.at.settings.capabilities.extension_may_block;
-        let until = if may_block { step.at.now } else { step.at.now + step.at.settings.overdue };
+        let may_block = step.settings.capabilities.extension_may_block;
+        let until = if may_block { step.now } else { step.now + step.settings.overdue };
         self.state = State::Draining { until };
     }
 
-    /// Schedules an extension after this `share` of the time that leaves two thirds of the TTL for retries.
-    fn schedule_extension(&mut self, step: &Step<'_>, share: Range<f32>) {
+    /// Schedules the next extension. The regular interval is a third of the TTL minus the stop margin, which leaves two
+    /// thirds of the TTL for retries. The actual delay is a random fraction of that interval, from `fractions`.
+    fn schedule_extension(&mut self, step: &Step<'_>, fractions: Range<f32>) {
         if self.auto_extend {
-            let share = share.start + (share.end - share.start) * (step.at.settings.random)();
-            let delay = (self.validity.ttl / 3).saturating_sub(self.stop_margin(step)).mul_f32(share);
+            let fraction = fractions.start + (fractions.end - fractions.start) * (step.settings.random)();
+            let delay = (self.validity.ttl / 3).saturating_sub(self.stop_margin(step)).mul_f32(fraction);
             let due = align(self.validity.confirmed_at + delay, self.validity.ttl);
-            self.extend_at = due.max(step.at.now + min_interval(step));
+            self.extend_at = due.max(step.now + min_interval(step));
         }
     }
 
-    /// Returns the time of the last retry. An outage of half the TTL has ended by then, and the requests that were sent
-    /// during it may never get a response.
+    /// Returns the time of the last retry, which is late enough that an outage of half the TTL has ended. That retry is
+    /// sent even if earlier requests are pending, since requests that were sent during the outage may never get a
+    /// response.
     fn last_retry(&self, step: &Step<'_>) -> BootTime {
         self.validity.confirmed_at + self.validity.ttl / 8 * 7 - self.stop_margin(step)
     }
@@ -256,37 +265,42 @@ impl Hold {
     }
 
     fn stop_margin(&self, step: &Step<'_>) -> Duration {
-        if step.at.settings.has_stop_margin { stop_margin(self.validity.ttl) } else { Duration::ZERO }
+        if step.settings.has_stop_margin { stop_margin(self.validity.ttl) } else { Duration::ZERO }
     }
 
-    fn ends_at(&self, at: &Conditions<'_>) -> BootTime {
-        match at.lease {
+    /// Returns the time at which the hold ends, unless the lease is extended.
+    fn ends_at(&self, conditions: &Conditions<'_>) -> BootTime {
+        match conditions.lease {
             LeaseStatus::Active => self.validity.deadline,
             LeaseStatus::Released => self.validity.deadline.min(self.min_hold_until),
-            LeaseStatus::Unused | LeaseStatus::Lost => at.now,
+            LeaseStatus::Unused | LeaseStatus::Lost => conditions.now,
         }
     }
 
-    pub(super) fn next_deadline(&self, at: &Conditions<'_>) -> BootTime {
+    pub(super) fn next_deadline(&self, conditions: &Conditions<'_>) -> BootTime {
         match self.state {
-            // The grant has arrived together with the close, or further commands may follow a refused one.
-            State::Held if at.is_closing || matches!(at.command, Some(CommandKind::Extend(_))) => at.now,
-            State::Held => self.ends_at(at).min(self.extend_at).min(self.watch.next_start()),
-            State::Extending { until, .. } => self.ends_at(at).min(until),
+            // The grant has arrived while the client was closing. Wake up immediately, to end the hold.
+            State::Held if conditions.is_closing => conditions.now,
+            // An `Extend` command may just have been refused. Wake up immediately, since more commands may be queued.
+            State::Held if matches!(conditions.command, Some(CommandKind::Extend(_))) => conditions.now,
+            State::Held => self.ends_at(conditions).min(self.extend_at).min(self.watch.next_start()),
+            State::Extending { until, .. } => self.ends_at(conditions).min(until),
             State::Draining { until } => until,
         }
     }
 }
 
-/// Rounds the time of an extension down by at most 1 % of the TTL, so that those of many locks share a wake-up and a
-/// batch. The unit is a power of two, which also aligns locks with different TTLs.
+/// Rounds the time of an extension down by at most 1 % of the TTL, so that the extensions of many locks share a wake-up
+/// and a batch. The time is rounded to a multiple of `2^exponent` milliseconds. A power of two also aligns locks that
+/// have different TTLs.
 fn align(due: BootTime, ttl: Duration) -> BootTime {
     let Some(exponent) = (ttl / 100).min(MAX_ALIGNMENT).as_millis().checked_ilog2() else { return due };
     let excess = due.since_boot().as_nanos() % (1_000_000 << exponent);
     due - Duration::from_nanos(excess.try_into().expect("it is less than the unit"))
 }
 
-/// Returns the shortest time for one extension, and between two, which is less for a very short TTL.
+/// Returns the minimum for both the wait for an extension's response, and the time between two extensions. It is lower
+/// for a very short TTL.
 fn min_interval(step: &Step<'_>) -> Duration {
     MIN_EXTENSION_INTERVAL.min(step.remote.claim.ttl / 4)
 }

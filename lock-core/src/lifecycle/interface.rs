@@ -10,7 +10,8 @@ use crate::{
 /// The settings that all claims of a client share.
 pub(crate) struct Settings {
     pub(crate) capabilities: Capabilities,
-    /// Whether a failed acquire request may hold the lock on one of two services, where it blocks other clients.
+    /// Whether an acquire request that has failed may still hold the lock on one of two services, as in a migration.
+    /// Such a partial grant blocks other clients.
     pub(crate) has_partial_grants: bool,
     pub(crate) op_timeout: Duration,
     /// How long a response may take before the service counts as unresponsive.
@@ -21,25 +22,30 @@ pub(crate) struct Settings {
     pub(crate) random: fn() -> f32,
 }
 
-/// What other tasks and threads can change at any time. It is read for each event, so no change can be missed.
+/// The state that other tasks and threads can change at any time. The keeper reads it again for each event, so no
+/// change can be missed.
 pub(crate) struct Conditions<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) now: BootTime,
     pub(crate) is_closing: bool,
     pub(crate) is_caller_gone: bool,
-    /// Whether the claim is at the front of the client's queue. This and the next two are set only between attempts.
+    /// Whether the claim is at the front of the client's queue.
+    ///
+    /// The keeper sets `is_at_front`, `queue_outage` and `highest_token` only between acquire attempts.
     pub(crate) is_at_front: bool,
-    /// The outage that the queue's front has reported.
+    /// The outage that the waiter at the front of the client's queue has reported, if any.
     pub(crate) queue_outage: Option<Error>,
     /// The highest token that the client has seen for the name.
     pub(crate) highest_token: Option<FencingToken>,
     pub(crate) lease: LeaseStatus,
-    /// The oldest command for the lease.
+    /// The oldest pending command that the holder or the client has sent to the keeper.
     pub(crate) command: Option<CommandKind>,
-    /// Builds the error for a response that is overdue, or for a request that is delayed.
+    /// Builds the error that is reported when a response is overdue, or when a request is still waiting for admission.
     pub(crate) no_response: &'a dyn Fn() -> Error,
-    /// Requests admission for a call, given its deadline and the current time. A delayed call keeps its place only if
-    /// this is repeated for each event. An admitted one has to be sent.
+    /// Requests admission for a call. The arguments are the call's class, its deadline and the current time.
+    ///
+    /// A delayed call keeps its place in the admission queue only if the lifecycle calls `admit` again on each event.
+    /// Once a call is admitted, the lifecycle must send it.
     pub(crate) admit: &'a dyn Fn(Class, BootTime, BootTime) -> Admission,
 }
 
@@ -50,10 +56,10 @@ pub(crate) enum Class {
     Single,
     /// An acquire whose caller can wait.
     Waiting,
-    /// A call for which others may be waiting: its claim is stored at the service, has waited in the client's queue,
-    /// or continues a set of locks.
+    /// A call that may be blocking other callers. That is the case if the service stores its claim, if it has waited in
+    /// the client's queue, or if it acquires a further lock of a set.
     Blocking,
-    /// Any other acquire or release after an error.
+    /// An acquire or release that is retried after an error, unless it is `Blocking`.
     Retry,
 }
 
@@ -61,22 +67,27 @@ pub(crate) enum Class {
 pub(crate) enum Admission {
     Granted,
     Delayed,
-    /// It will not be granted.
+    /// The call was removed from the admission queue, and will never be admitted.
     Shed,
 }
 
+/// The callback through which the keeper performs an action for a claim.
 pub(super) type Perform<'a> = &'a mut dyn FnMut(Action, &mut Claim);
 
 /// What a phase can read and change while it handles one event.
 pub(super) struct Step<'a> {
-    pub(super) at: &'a Conditions<'a>,
+    pub(super) conditions: &'a Conditions<'a>,
+    /// Short for `conditions.now`.
+    pub(super) now: BootTime,
+    /// Short for `conditions.settings`.
+    pub(super) settings: &'a Settings,
     pub(super) remote: &'a mut RemoteState,
     pub(super) perform: Perform<'a>,
 }
 
 impl Step<'_> {
     pub(super) fn admit(&self, class: Class, deadline: BootTime) -> Admission {
-        (self.at.admit)(class, deadline, self.at.now)
+        (self.conditions.admit)(class, deadline, self.now)
     }
 
     pub(super) fn act(&mut self, action: Action) {
@@ -87,26 +98,29 @@ impl Step<'_> {
 pub(crate) enum Event {
     /// The deadline may have passed, or the conditions may have changed.
     Wakeup,
-    /// The watch has returned.
+    /// The backend's watch has returned, so the lock may have changed.
     Hint,
-    /// The pending acquire or release request is overdue. If it times out, the error is its response.
+    /// The response to the pending acquire or release request is overdue. If the request later times out, the timeout
+    /// error arrives as an `AcquireResponse` or a `ReleaseResponse`.
     Overdue,
     AcquireResponse(Result<Attempt>),
     ExtendResponse(ExtendRequest, Result<Extension>),
     ReleaseResponse(Result<Release>),
-    /// The claim that was replaced last is done.
+    /// The keeper that was releasing the claim's previous owner ID has finished.
     OldClaimDone,
-    /// The keeper has ended the lease, and dropped the caller and all requests. The value is the lease's deadline,
-    /// unless the claim had left the queue.
+    /// The backend has panicked. The keeper has already ended the lease, and dropped the caller and all requests.
+    ///
+    /// The value is the lease's deadline. It is `None` if the claim is not a holder in the client's queue.
     Panicked(Option<BootTime>),
 }
 
-/// Identifies an extension. Several can be pending, but no two of those were sent at the same time.
+/// Identifies an extension. Several extensions can be pending concurrently, but each has a different `sent_at`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ExtendRequest {
     pub(crate) sent_at: BootTime,
     pub(crate) ttl: Duration,
-    /// When the call is cancelled. One that hangs may hold what the next one needs, such as a connection or a mutex.
+    /// How long the call may take before it is cancelled. A hung call may hold a connection or mutex that the next call
+    /// needs.
     pub(crate) timeout: Duration,
     /// See [`Claim::is_last_retry`].
     pub(crate) is_last_retry: bool,
@@ -122,33 +136,37 @@ pub(crate) enum Action {
     /// Make the overdue acquire request time out now.
     TimeOutAcquire,
     CancelExtensions,
-    /// Replace the watch, or stop it.
+    /// Replace the current watch with a new one. `None` only stops the current watch.
     Watch(Option<Watching>),
-    /// Give the claim a new owner ID. If the old one needs a release, start a keeper for that.
+    /// Give the claim a new owner ID. The value is the state of the old owner ID if that ID needs a release. In that
+    /// case, start another keeper to release it.
     ReplaceClaim(Option<Box<RemoteState>>),
-    /// Record for the client's other waiters whether the service is unavailable.
+    /// Record for the client's other waiters that the service is unavailable (`Some`) or is responding (`None`).
     ReportOutage(Option<Error>),
-    /// Let the client's next waiter send requests. A holder passes on the outage, if there is one.
+    /// Leave the client's queue, so that its next waiter can send requests. If a holder's release has failed in an
+    /// outage, the value is that error, which is passed on to the waiters.
     LeaveQueue(Option<Error>),
-    /// Record that the application no longer needs the claim. `SendRelease` implies it.
+    /// Record that the application no longer needs the claim. `SendRelease` records that too.
     BeginCleanup,
-    /// Create the lease and pass it to the caller. If there is no caller, drop it.
+    /// Create the lease and pass it to the caller. If there is no caller, drop the lease.
     Grant(Validity),
     Reply(Reply),
-    /// Move the lease's deadline. If the lease has expired meanwhile, it stays lost.
+    /// Move the lease's deadline. If the lease has already expired, it stays lost.
     ExtendLease(Validity),
-    /// End the lease unless it has ended. If it is lost, also leave the queue.
+    /// End the lease for this reason, unless it has already ended. If the lease is then lost, also leave the client's
+    /// queue, and pass the error on to the waiters as an outage.
     EndLease(LossReason, Option<Error>),
-    /// Remove the oldest command. The next `ReportExtension` is its result.
+    /// Remove the oldest command. If it requests an extension, the next `ReportExtension` carries its result.
     TakeCommand,
-    /// The result is `None` if the lease has ended first.
+    /// Report the result of an extension, or `None` if the lease has ended before there was a result.
     ReportExtension(Option<Result<()>>),
     ReportRelease {
         response: Result<Release>,
         will_retry: bool,
     },
-    /// Report that a delayed request will not be sent, for this reason.
+    /// Report that an acquire request that was waiting for admission will not be sent. The error is the reason.
     ShedAcquire(Error),
+    /// Like `ShedAcquire`, for a release request.
     ShedRelease(Error),
     LogWaiting,
     LogRetry(Error),
@@ -160,7 +178,8 @@ pub(crate) enum Reply {
     /// The single attempt found the lock held.
     Contended,
     Failed(Error),
-    /// The wait has ended: during this outage, or else while the lock was held.
+    /// The deadline has passed. The value is the error if the service was unavailable at that time, and `None` if the
+    /// lock was held.
     TimedOut(Option<Error>),
     Closed,
 }

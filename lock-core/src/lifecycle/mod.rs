@@ -1,5 +1,9 @@
 //! The life of one claim, as a state machine. It makes the decisions, and uses no runtime, clock, mutex or logging. A
-//! keeper task passes it each [`Event`] with the current [`Conditions`], and performs its [`Action`]s.
+//! keeper task passes each [`Event`] to the state machine together with the current [`Conditions`], and performs the
+//! resulting [`Action`]s.
+//!
+//! A *hint* is the return of a backend's watch: a sign that the lock may have changed. *Admission* is the client's
+//! permission to send a request, which it delays under overload or in an outage.
 //!
 //! | file | state | waits for | next state |
 //! | --- | --- | --- | --- |
@@ -18,7 +22,8 @@
 //!
 //! - An acquisition that fails, times out or is cancelled first waits for its pending request. It then goes to
 //!   `Releasing` if [`RemoteState`] says that the service may store something, and otherwise to `Done`.
-//! - `Held` and `Extending` go to `Draining` when the lease is lost, or is released and `min_hold` has elapsed.
+//! - `Held` and `Extending` go to `Draining` when the lease is lost. They also do so when the holder has released the
+//!   lease and `min_hold` has elapsed.
 //! - A panic of the backend leads from any state to `Abandoned`.
 
 mod acquire;
@@ -72,10 +77,21 @@ impl Lifecycle {
         Self { phase: Phase::Release(Release::new(release::State::Abandoned { until: now })), remote }
     }
 
-    /// Passes the actions that follow from `event` to `perform`, in order. Returns when the next [`Event::Wakeup`] is
-    /// due, or `None` if the claim is done.
-    pub(crate) fn handle(&mut self, at: &Conditions<'_>, event: Event, perform: Perform<'_>) -> Option<BootTime> {
-        let step = &mut Step { at, remote: &mut self.remote, perform };
+    /// Handles `event`, and calls `perform` with each resulting action, in order. Returns the time at which the next
+    /// [`Event::Wakeup`] is due, or `None` if the claim is done.
+    pub(crate) fn handle(
+        &mut self,
+        conditions: &Conditions<'_>,
+        event: Event,
+        perform: Perform<'_>,
+    ) -> Option<BootTime> {
+        let step = &mut Step {
+            conditions,
+            now: conditions.now,
+            settings: conditions.settings,
+            remote: &mut self.remote,
+            perform,
+        };
         match (&mut self.phase, event) {
             (_, Event::Panicked(lease_deadline)) => self.phase = Phase::Release(Release::abandon(step, lease_deadline)),
             (Phase::Acquire(acquisition, options), event) => match acquisition.handle(step, event) {
@@ -98,7 +114,7 @@ impl Lifecycle {
         }
         match &self.phase {
             Phase::Acquire(acquisition, _) => Some(acquisition.next_deadline()),
-            Phase::Hold(hold) => Some(hold.next_deadline(at)),
+            Phase::Hold(hold) => Some(hold.next_deadline(conditions)),
             Phase::Release(release) => Some(release.next_deadline()),
             Phase::Done => None,
         }

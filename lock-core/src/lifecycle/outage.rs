@@ -1,10 +1,12 @@
-//! How long an outage a TTL covers. All advice on TTLs follows from this.
+//! Computes the longest outage that a holder survives with a given TTL. All advice on choosing a TTL is derived from
+//! these functions.
 use std::time::Duration;
 
-/// The percentage of its TTL that a holder has left, at least, when an extension is due.
+/// When an extension is due, at least this percentage of the TTL remains.
 const REMAINING_PERCENT: u32 = 63;
 
-/// The shortest time for one extension, and between two, so that a tiny granted TTL causes no busy loop.
+/// The minimum for both the time that a holder waits for an extension's response, and the time between two extensions.
+/// It keeps a tiny granted TTL from causing a busy loop.
 pub const MIN_EXTENSION_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Returns the backoff after a failed extension. It is short even for a long TTL: the service may have lost the lock
@@ -13,15 +15,17 @@ pub fn extension_backoff(ttl: Duration) -> Duration {
     (ttl / 20).min(Duration::from_secs(2))
 }
 
-/// Returns how long before its lease expires `lockctl run` sends SIGTERM to its command. It extends that much sooner.
+/// Returns the stop margin: `lockctl run` sends SIGTERM to its command this long before the lease expires. It also
+/// sends each extension earlier by this margin.
 pub fn stop_margin(ttl: Duration) -> Duration {
     (ttl / 5).min(Duration::from_secs(5))
 }
 
 /// Returns the longest outage, including the time to reconnect, that a holder always survives.
 ///
-/// At worst, the outage begins when an extension is due, and ends just after a retry. This assumes that a pending call
-/// fails or completes once the backend has reconnected. Otherwise the limit is half the TTL.
+/// At worst, the outage begins when an extension is due, and ends just after a retry. The result assumes that a pending
+/// call fails or completes once the backend has reconnected. If the call hangs instead, a holder survives only an
+/// outage of half the TTL.
 pub fn tolerated_outage(ttl: Duration) -> Duration {
     let backoff = extension_backoff(ttl).max(MIN_EXTENSION_INTERVAL);
     (ttl / 100 * REMAINING_PERCENT).saturating_sub(backoff)

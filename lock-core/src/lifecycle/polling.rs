@@ -1,4 +1,5 @@
-//! When a waiter sends its next request. A watch only gives hints, which can be missing or wrong, so it also polls.
+//! Decides when a waiter sends its next request. A watch gives only hints, which can be missing or wrong, so the waiter
+//! also polls.
 use std::time::Duration;
 
 use super::interface::{Action, Step};
@@ -6,22 +7,23 @@ use crate::base::{Backoff, HINT_BACKOFF, jitter};
 use crate::clock::NEVER;
 use crate::{BootTime, Contention, Error, FencingToken, Notice, Place, Watching};
 
-/// The longest time between two requests, which is the most that a missed hint can cost.
+/// The longest time between two requests. A missed hint delays the waiter by at most this time.
 const MAX_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The shortest time between two requests, however soon the holder's grant expires.
+/// The shortest time between two requests, even if the holder's grant expires sooner.
 const MIN_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Debug)]
 pub(super) struct Polling {
     backoff: Backoff,
     poll_at: BootTime,
-    /// The earliest time at which a hint is followed.
+    /// The earliest time at which a hint may trigger a request.
     hints_from: BootTime,
     pub(super) has_hint: bool,
     /// Whether a hint caused the last request.
     was_hinted: bool,
-    /// The service may never have registered a watch that was started during an outage.
+    /// Whether the current watch can be reused. It cannot after an error, since the service may never have registered a
+    /// watch that was started during an outage.
     can_keep_watch: bool,
     last_response: Option<Standing>,
 }
@@ -35,9 +37,9 @@ struct Standing {
 
 impl Polling {
     pub(super) fn new(wakeup: Notice) -> Self {
-        let first = Duration::from_millis(if wakeup == Notice::Push { 500 } else { 10 });
+        let first_interval = Duration::from_millis(if wakeup == Notice::Push { 500 } else { 10 });
         Self {
-            backoff: Backoff::new(first, MAX_INTERVAL),
+            backoff: Backoff::new(first_interval, MAX_INTERVAL),
             poll_at: NEVER,
             hints_from: NEVER,
             has_hint: false,
@@ -51,42 +53,44 @@ impl Polling {
         if self.has_hint { self.poll_at.min(self.hints_from) } else { self.poll_at }
     }
 
-    /// Returns whether the next attempt is due, and records whether a hint or the poll is the cause.
-    pub(super) fn is_due(&mut self, now: BootTime) -> bool {
+    /// Records what would trigger an attempt at `now`: a hint if the poll is not due yet, and otherwise the poll.
+    pub(super) fn record_trigger(&mut self, now: BootTime) {
         self.was_hinted = now < self.poll_at;
-        now >= self.next_attempt()
     }
 
     pub(super) fn after_contention(&mut self, step: &mut Step<'_>, contention: Contention) {
         let standing = Standing { place: contention.place, holder_token: contention.token };
-        let has_moved = self.last_response.as_ref().is_none_or(|last| last.place != standing.place);
+        let has_place_changed = self.last_response.as_ref().is_none_or(|last| last.place != standing.place);
         let has_changed = self.last_response.as_ref() != Some(&standing);
         self.last_response = Some(standing);
-        if step.at.settings.capabilities.wakeup == Notice::Push {
-            // Otherwise hundreds of waiters would keep the service too busy to serve them.
+        if step.settings.capabilities.wakeup == Notice::Push {
+            // The service sends notifications, so poll as rarely as possible. Frequent polls from hundreds of waiters
+            // would keep the service too busy to serve them.
             self.backoff.skip_to_max();
         } else if has_changed {
             self.backoff.reset();
         }
-        if !self.can_keep_watch || has_moved || self.was_hinted {
+        if !self.can_keep_watch || has_place_changed || self.was_hinted {
             self.watch(step, Some(Watching::Turn));
         }
         self.can_keep_watch = true;
-        self.poll_at = step.at.now + self.interval(step, contention.retry_after.unwrap_or(MAX_INTERVAL));
-        self.hints_from = if self.was_hinted && !has_changed { step.at.now + HINT_BACKOFF } else { step.at.now };
+        self.poll_at = step.now + self.next_interval(step, contention.retry_after.unwrap_or(MAX_INTERVAL));
+        // If a hint triggered the last request and nothing had changed, the hint was wrong, so delay the next one.
+        self.hints_from = if self.was_hinted && !has_changed { step.now + HINT_BACKOFF } else { step.now };
     }
 
     pub(super) fn after_failure(&mut self, step: &mut Step<'_>, error: &Error) {
-        let interval = self.interval(step, MAX_INTERVAL);
+        let interval = self.next_interval(step, MAX_INTERVAL);
         let delay = error.retry_delay(interval);
-        // No hint may shorten a delay that the backend has requested.
-        let watching = if delay == interval { Some(Watching::Turn) } else { None };
+        // If the backend has requested a delay, stop the watch, so that no hint can shorten the delay.
+        let is_delay_requested = delay != interval;
+        let watching = if is_delay_requested { None } else { Some(Watching::Turn) };
         self.watch(step, watching);
         self.can_keep_watch = false;
-        // A place in the service's queue expires unless a request renews it.
+        // A place in the service's queue expires unless a request renews it, so retry within a third of the TTL.
         let limit = if step.remote.claim.place.is_some() { step.remote.claim.ttl / 3 } else { Duration::MAX };
-        self.poll_at = step.at.now + delay.min(limit).max(MIN_INTERVAL);
-        self.hints_from = step.at.now + HINT_BACKOFF;
+        self.poll_at = step.now + delay.min(limit).max(MIN_INTERVAL);
+        self.hints_from = step.now + HINT_BACKOFF;
     }
 
     fn watch(&mut self, step: &mut Step<'_>, what: Option<Watching>) {
@@ -94,8 +98,9 @@ impl Polling {
         step.act(Action::Watch(what));
     }
 
-    fn interval(&mut self, step: &Step<'_>, limit: Duration) -> Duration {
-        let backoff = jitter(self.backoff.advance(), (step.at.settings.random)());
+    /// Advances the backoff, and returns the time until the next poll.
+    fn next_interval(&mut self, step: &Step<'_>, limit: Duration) -> Duration {
+        let backoff = jitter(self.backoff.advance(), (step.settings.random)());
         backoff.min(limit).min(step.remote.claim.ttl / 3).clamp(MIN_INTERVAL, MAX_INTERVAL)
     }
 }

@@ -1,4 +1,5 @@
-//! Lets a waiter outlast a brief rejection, as while its permissions are replaced or a proxy reloads its routes.
+//! Lets a waiter keep waiting if the service rejects its requests for a short time. That can happen while the waiter's
+//! permissions are being replaced, or while a proxy reloads its routes.
 use std::time::Duration;
 
 use crate::{BootTime, Error, ErrorKind};
@@ -7,7 +8,8 @@ const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Rejections {
-    /// The service has not accepted a request of this waiter, so a rejection is probably a mistake in the setup.
+    /// The service has never accepted a request of this waiter. A rejection is then probably a mistake in the setup,
+    /// and ends the wait.
     #[default]
     Final,
     /// No request was rejected since the service last accepted one.
@@ -22,7 +24,7 @@ impl Rejections {
         *self = Self::None;
     }
 
-    /// Records an error, and returns whether the waiter continues.
+    /// Records an error, and returns whether the waiter should keep waiting.
     pub(crate) fn tolerates(&mut self, error: &Error, now: BootTime) -> bool {
         match (error.kind(), *self) {
             (ErrorKind::Unavailable, _) => true,

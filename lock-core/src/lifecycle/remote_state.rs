@@ -1,4 +1,5 @@
-//! What the service may store of a claim, and until when. This alone decides whether a claim needs a release.
+//! Tracks what the service may store for a claim, and until when. Only this module decides whether a claim needs a
+//! release.
 use std::time::Duration;
 
 use crate::clock::NEVER;
@@ -10,13 +11,13 @@ pub(crate) struct RemoteState {
     entry: Entry,
     is_acquiring: bool,
     pub(super) pending_extensions: u32,
-    /// The longest TTL that an extension has requested since none was last pending.
+    /// The longest TTL that any extension has requested since `pending_extensions` was last zero.
     longest_pending: Duration,
-    /// When the grants of all completed calls will have expired (rule 3 of the contract).
+    /// The time by which the grants of all completed calls will have expired (rule 3 of the backend contract).
     expires_by: BootTime,
 }
 
-/// What the responses show the service to store.
+/// What the service stores for the claim, according to its responses.
 #[derive(Clone, Copy, Debug)]
 enum Entry {
     None,
@@ -51,12 +52,13 @@ impl RemoteState {
         matches!(self.entry, Entry::Stored)
     }
 
-    /// Returns when the claim expires without a release. A grant that belongs to a session lasts as long as that.
+    /// Returns the time by which the claim expires if it is not released. That is `NEVER` if grants belong to a
+    /// session, since such a grant lasts as long as its session.
     pub(crate) fn expires_by(&self, capabilities: &Capabilities) -> BootTime {
         if capabilities.ttl_per == TtlPer::Claim { self.expires_by } else { NEVER }
     }
 
-    /// Starts again, for a new owner ID. Returns the state of the old one if that needs a release.
+    /// Resets the state for a new owner ID. Returns the state of the old owner ID if that ID needs a release.
     pub(super) fn replace(&mut self) -> Option<Self> {
         let old = if self.needs_release() { Some(self.clone()) } else { None };
         self.entry = Entry::None;
@@ -67,17 +69,23 @@ impl RemoteState {
     }
 
     pub(super) fn on_acquire_sent(&mut self, highest_token: Option<FencingToken>) {
-        // If the service may store this claim, the highest token may be its own, which another claim has seen.
+        // Raise the lower bound for the token only if the service stores nothing for this claim. Otherwise the highest
+        // token may be this claim's own, which another claim of the client has seen.
         if !self.claim.unsure && self.claim.place.is_none() {
             self.claim.above = highest_token;
         }
         self.is_acquiring = true;
     }
 
-    pub(super) fn on_acquire_response(&mut self, now: BootTime, limits: &Capabilities, response: &Result<Attempt>) {
+    pub(super) fn on_acquire_response(
+        &mut self,
+        now: BootTime,
+        capabilities: &Capabilities,
+        response: &Result<Attempt>,
+    ) {
         self.is_acquiring = false;
-        let granted = if let Ok(Attempt::Granted(grant)) = response { grant.ttl } else { Duration::ZERO };
-        self.raise_expiry(now, limits, granted);
+        let granted_ttl = if let Ok(Attempt::Granted(grant)) = response { grant.ttl } else { Duration::ZERO };
+        self.raise_expiry(now, capabilities, granted_ttl);
         match response {
             Ok(Attempt::Granted(grant)) => {
                 self.entry = Entry::Stored;
@@ -85,8 +93,9 @@ impl RemoteState {
                 self.claim.place.clone_from(&grant.place);
             }
             Ok(Attempt::Contended(contention)) => {
-                // A FIFO backend may find its entries by owner, and return no place.
-                let is_queued = contention.place.is_some() || (self.claim.may_queue && limits.order == Order::Fifo);
+                // A FIFO backend may queue the claim without returning a place, if it finds its entries by owner.
+                let may_be_queued_by_owner = self.claim.may_queue && capabilities.order == Order::Fifo;
+                let is_queued = contention.place.is_some() || may_be_queued_by_owner;
                 self.entry = if is_queued { Entry::Stored } else { Entry::None };
                 self.claim.place.clone_from(&contention.place);
             }
@@ -102,27 +111,28 @@ impl RemoteState {
     pub(super) fn on_extend_response(
         &mut self,
         now: BootTime,
-        limits: &Capabilities,
+        capabilities: &Capabilities,
         requested: Duration,
         response: &Result<Extension>,
     ) {
         self.pending_extensions -= 1;
         match response {
-            // A backend that combines several services returns the shortest of their TTLs.
-            Ok(Extension::Extended { ttl, .. }) => self.raise_expiry(now, limits, requested.max(*ttl)),
+            // A backend that combines several services returns the shortest of their TTLs. One of those services may
+            // therefore keep the grant for the whole requested TTL.
+            Ok(Extension::Extended { ttl, .. }) => self.raise_expiry(now, capabilities, requested.max(*ttl)),
             Ok(Extension::Lost) => {}
             Err(error) => {
-                self.raise_expiry(now, limits, if error.had_no_effect() { Duration::ZERO } else { requested });
+                self.raise_expiry(now, capabilities, if error.had_no_effect() { Duration::ZERO } else { requested });
                 self.on_error(error);
             }
         }
     }
 
     /// Records that the pending requests will get no response.
-    pub(super) fn on_cancelled(&mut self, now: BootTime, limits: &Capabilities) {
+    pub(super) fn on_cancelled(&mut self, now: BootTime, capabilities: &Capabilities) {
         self.pending_extensions = 0;
         self.claim.unsure = true;
-        self.raise_expiry(now, limits, self.longest_pending);
+        self.raise_expiry(now, capabilities, self.longest_pending);
     }
 
     pub(super) fn on_release_response(&mut self, response: &Result<Release>) {
@@ -136,7 +146,7 @@ impl RemoteState {
         self.claim.unsure |= !error.had_no_effect();
     }
 
-    fn raise_expiry(&mut self, now: BootTime, limits: &Capabilities, ttl: Duration) {
-        self.expires_by = self.expires_by.max(now + limits.longest_life(ttl.max(self.claim.ttl)));
+    fn raise_expiry(&mut self, now: BootTime, capabilities: &Capabilities, ttl: Duration) {
+        self.expires_by = self.expires_by.max(now + capabilities.longest_life(ttl.max(self.claim.ttl)));
     }
 }

@@ -8,44 +8,48 @@ use super::mark::{self, Mark};
 use crate::telemetry::log_event;
 use crate::{Attempt, Backend, Capabilities, Claim, Extension, Lease, LockName, LossReason, Release, Result};
 
-/// The backoffs between the attempts to close a mark, within one release.
+/// The backoffs between the attempts to close a mark. All of these attempts belong to one release request.
 const CLOSE_BACKOFFS: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(250)];
 
-/// A service may grant more than the requested TTL, but a successor waits only for the delay.
-pub(crate) fn limit_grant(mut attempt: Attempt, client: &Capabilities) -> Attempt {
-    if let (Attempt::Granted(grant), Some(delay)) = (&mut attempt, client.takeover_delay) {
+/// Limits the TTL of a grant to the takeover delay. A service may grant more than the requested TTL, but a successor
+/// waits only for the delay.
+pub(crate) fn limit_grant(mut attempt: Attempt, capabilities: &Capabilities) -> Attempt {
+    if let (Attempt::Granted(grant), Some(delay)) = (&mut attempt, capabilities.takeover_delay) {
         grant.ttl = grant.ttl.min(delay);
     }
     attempt
 }
 
-/// See [`limit_grant`].
-pub(crate) fn limit_extension(mut extension: Extension, client: &Capabilities) -> Extension {
-    if let (Extension::Extended { ttl, .. }, Some(delay)) = (&mut extension, client.takeover_delay) {
+/// Like [`limit_grant`], for an extension.
+pub(crate) fn limit_extension(mut extension: Extension, capabilities: &Capabilities) -> Extension {
+    if let (Extension::Extended { ttl, .. }, Some(delay)) = (&mut extension, capabilities.takeover_delay) {
         *ttl = delay.min(*ttl);
     }
     extension
 }
 
-/// Writes the holder's mark again, in case the service has lost it. Redlock, for example, keeps a grant through a
-/// rolling restart, and a watermark only if it is used meanwhile.
+/// Writes the holder's mark again, in case the service has lost it. On Redlock, for example, a grant survives a rolling
+/// restart, but a watermark survives only if it is used during the restart.
 pub(crate) async fn restore_mark(backend: &dyn Backend, lock: &LockName, opened: Mark) -> Result<()> {
-    backend.raise_watermark(&mark::name_for(lock)?, opened.0).await.map(drop)
+    backend.raise_watermark(&mark::name_for(lock)?, opened.0).await?;
+    Ok(())
 }
 
-/// Returns the mark that the release of `lease` writes. After an unexpected loss there is none, since the holder's
-/// work may take a while to stop.
+/// Returns the closed mark that the release of `lease` has to write. Returns `None` if the holder has opened no mark.
+/// It also returns `None` after an unexpected loss: the mark then stays open, since the holder's work may take a while
+/// to stop.
 pub(crate) fn mark_at_release(lease: &Lease) -> Option<Mark> {
     let opened = Mark(*lease.takeover_mark.get()?);
     let is_orderly = matches!(lease.loss(), None | Some(LossReason::Closed | LossReason::MaxHold));
     if is_orderly { Some(opened.closed()) } else { None }
 }
 
-/// Releases `claim` and closes its mark concurrently. A successor that is faster reads the mark again.
+/// Releases `claim` and closes its mark concurrently. A successor may get its grant before the mark is closed. That is
+/// harmless, since the successor keeps polling an open mark.
 pub(crate) async fn release(backend: &dyn Backend, claim: &Claim, closed: Mark) -> Result<Release> {
     let name = &claim.name;
     let (closing, released) = join(close_mark(backend, name, closed), backend.release(claim)).await;
-    // If the release has failed, the keeper retries both.
+    // Warn only if the release has succeeded. Otherwise the keeper retries both the release and the closing.
     if let (Err(error), Ok(_)) = (closing, &released) {
         log_event!(WARN, "lock.mark_not_closed", %name, %error, "the next holder may wait for the takeover delay");
     }

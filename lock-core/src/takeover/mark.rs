@@ -1,8 +1,8 @@
 //! The stored format of a takeover mark.
 //!
 //! The mark of the lock `NAME` is the watermark `@takeover:NAME`, with the value `sequence * 1000 + delay`. An odd
-//! sequence number means that the mark is open. The delay is three decimal digits `EMM`, for `MM * 10^E` milliseconds,
-//! so a longer one has a higher value.
+//! sequence number means that the mark is open. The delay is encoded as three decimal digits `EMM`, which stand for
+//! `MM * 10^E` milliseconds. A longer delay therefore has a higher value.
 use std::time::Duration;
 
 use crate::{LockName, Result};
@@ -10,14 +10,14 @@ use crate::{LockName, Result};
 /// The start of the name of each mark.
 pub const PREFIX: &str = "@takeover:";
 
-/// What the three digits of the delay can hold.
+/// The number of values that the three digits of the delay can have.
 const DELAY_VALUES: u64 = 1000;
 
 pub(crate) fn name_for(lock: &LockName) -> Result<LockName> {
     LockName::new([PREFIX, lock.as_str()].concat())
 }
 
-/// The value of a lock's watermark. A missing one is 0, which is closed.
+/// The value of a lock's watermark. A missing watermark reads as 0, which is a closed mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Mark(pub(crate) u64);
 
@@ -48,13 +48,13 @@ impl Mark {
         Self::new((self.sequence() + 1) | 1, delay)
     }
 
-    /// Returns the mark after the release of the holder that has opened this one.
+    /// Returns the mark that replaces this open mark when its holder releases the lock.
     pub(crate) fn closed(self) -> Self {
         Self::new(self.sequence() + 1, self.delay())
     }
 }
 
-/// Rounds up to two significant digits.
+/// Encodes `delay` as the digits `EMM`, rounding it up to two significant digits.
 fn encode(delay: Duration) -> u64 {
     let mut digits = delay.as_nanos().div_ceil(1_000_000) as u64;
     let mut exponent = 0;

@@ -1,18 +1,20 @@
-//! The takeover delay: mutual exclusion that survives a service that ends a grant before its lease.
+//! The takeover delay, which preserves mutual exclusion even if the service ends a grant before the holder's lease has
+//! expired.
 //!
-//! A holder whose grant has been replaced cannot extend it, so its lease ends at most one TTL after the next grant. A
-//! successor that waits that long on its own monotonic clock is alone. The delay is the maximum TTL, and a
-//! [`mark`] for each lock shows whether the previous holder has released it.
+//! A holder whose grant has been replaced cannot extend it, so its lease ends at most one TTL after the next grant. If
+//! the next holder, the successor, waits that long on its own monotonic clock, it is the only holder. The delay is
+//! therefore the maximum TTL. Each lock has a [`mark`], which is open unless the previous holder has released the lock.
 //!
 //! 1. The successor acquires the grant, and keeps extending it.
-//! 2. It reads the mark. If that is open, it waits until the mark is closed or the delay has elapsed.
+//! 2. It reads the mark. If the mark is open, it waits until the mark is closed or the delay has elapsed.
 //! 3. It opens the mark, with a new sequence number.
-//! 4. It confirms its grant by an extension. So it has held the grant since step 1, no other holder has its sequence
-//!    number, and every later one reads its mark. Only now does the caller get the guard.
-//! 5. It writes the mark again after each extension, and closes it with its release. If that fails, the next holder
-//!    only waits needlessly.
+//! 4. It confirms its grant by an extension. Success shows that it has held the grant since step 1. No other holder
+//!    can therefore have the same sequence number, and every later holder will read this mark. Only now does the caller
+//!    get the guard.
+//! 5. It writes the mark again after each extension, and closes the mark when it releases the lock. If closing fails,
+//!    the only consequence is that the next holder waits needlessly.
 //!
-//! [`successor`] has steps 2 to 4, and [`holder`] has the limit on leases and step 5. See
+//! [`successor`] implements steps 2 to 4. [`holder`] implements step 5, and limits each lease to the delay. See
 //! `docs/internals-takeover.md`.
 
 pub(crate) mod holder;
@@ -28,7 +30,7 @@ const MAX_DELAY: Duration = Duration::from_secs(24 * 60 * 60);
 const ASSUMPTION: &str = "all clients of the lock have a takeover_delay, the service keeps its watermarks, and it \
                           never extends a grant that it has replaced; or as long as the backend's own assumption holds";
 
-/// Checks that a `backend` can be used with this `delay`.
+/// Checks that `delay` can be used with a backend, whose capabilities are `backend`.
 pub(crate) fn check(delay: Duration, backend: &Capabilities) -> Result<()> {
     let min = backend.shortest_ttl();
     if !backend.has_watermarks {
@@ -42,7 +44,8 @@ pub(crate) fn check(delay: Duration, backend: &Capabilities) -> Result<()> {
     Ok(())
 }
 
-/// Checks that the name of a lock leaves room for that of its mark.
+/// Checks that a lock's name is short enough for the name of its mark, which adds a prefix. `client` is the client's
+/// capabilities.
 pub(crate) fn check_name(name: &str, client: &Capabilities) -> Result<()> {
     let length = name.len();
     let limit = client.max_name_bytes;
@@ -53,13 +56,13 @@ pub(crate) fn check_name(name: &str, client: &Capabilities) -> Result<()> {
     Ok(())
 }
 
-/// Returns the guarantees and limits of a client that has this `delay`.
+/// Returns the capabilities of a client that has this `delay`, given those of its `backend`.
 pub(crate) fn capabilities(delay: Duration, mut backend: Capabilities) -> Capabilities {
     backend.takeover_delay = Some(delay);
     backend.assumption = ASSUMPTION;
     backend.is_clock_jump_safe = true;
     backend.ttl_max = backend.ttl_max.min(delay);
-    // One mark cannot show that all readers have released.
+    // Shared locks are not supported, since one mark cannot show that all readers have released the lock.
     backend.can_share = false;
     backend.max_name_bytes = backend.max_name_bytes.saturating_sub(mark::PREFIX.len());
     backend

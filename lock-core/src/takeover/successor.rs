@@ -11,20 +11,21 @@ use crate::{Clock, Error, ErrorKind, Lease, LockName, Result};
 /// The interval between two reads of an open mark. It starts short, since a release may still be closing the mark.
 const POLLING: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_secs(2));
 
-/// A mark that stays open for this long is reported, and so is a shorter delay after a quarter of it.
+/// The wait for an open mark is reported after this time, or after a quarter of the delay if that is sooner.
 const REPORT_AFTER: Duration = Duration::from_millis(500);
 
-/// The successor's clock may run fast by one part in this many. A lease has the same allowance for a slow clock.
+/// The successor's clock may run fast by up to `1 / DRIFT`, so the wait is longer by that fraction. A lease has the
+/// same allowance for a slow clock.
 const DRIFT: u32 = 500;
 
-/// Receives a lock's name and the rest of its delay.
+/// Called when a wait is reported, with the lock's name and the remaining delay.
 pub(crate) type Listener = fn(&LockName, Duration);
 
 /// The requests for one lock, with their timeouts and retries.
 pub(crate) trait Requests {
     fn lease(&self) -> Arc<Lease>;
 
-    /// Raises the lock's mark, and returns its resulting value. Raising it to 0 reads it.
+    /// Raises the lock's mark to at least `to`, and returns the stored value. `Mark(0)` therefore only reads the mark.
     async fn raise_mark(&self, to: Mark) -> Result<Mark>;
 
     /// Checks that the service still has the grant.
@@ -40,7 +41,8 @@ pub(crate) struct Successor<'a> {
 }
 
 impl Successor<'_> {
-    /// Waits until no earlier holder of a granted lock has a lease, and returns the mark.
+    /// Waits until no earlier holder of `lock` can still have a lease, and returns the last mark that it has read. The
+    /// lock must already be granted.
     pub(crate) async fn wait_for_predecessor(self, lock: &impl Requests) -> Result<Mark> {
         let mut mark = lock.raise_mark(Mark(0)).await?;
         while mark.is_open() {
@@ -52,10 +54,12 @@ impl Successor<'_> {
         Ok(mark)
     }
 
-    /// Returns the new mark, or `None` if the delay of `open` has elapsed.
+    /// Waits until the stored mark differs from `open`, and returns the new mark. Returns `None` if the delay elapses
+    /// first.
     ///
-    /// It waits for at least its own delay, with a valid lease. A successor that had already lost its grant when it
-    /// read the mark therefore never replaces it, which could hide the longer delay of the current holder.
+    /// The delay is at least the successor's own delay, and the wait fails if the successor's lease ends. If the
+    /// successor had already lost its grant when it read the mark, its lease ends within that delay, so it never
+    /// replaces the mark. That matters because its mark could hide the longer delay of the current holder.
     async fn wait_for_change(self, lock: &impl Requests, open: Mark) -> Result<Option<Mark>> {
         let lease = lock.lease();
         let delay = open.delay().max(self.delay);
@@ -93,12 +97,12 @@ impl Successor<'_> {
         let own = seen.opened(self.delay);
         let stored = lock.raise_mark(own).await?;
         if stored.sequence() > own.sequence() {
-            // The grant has been replaced, or the read was stale.
+            // Either another client has been granted the lock, or the read that returned `seen` was stale.
             let message = format!("lock {:?}: another client has changed its takeover mark", lock.lease().name());
             return Err(Error::new(ErrorKind::Lost, message));
         }
         lock.confirm().await?;
-        // Without the confirmation, another holder could have the same mark.
+        // Record the mark only after the confirmation. Until then, another holder could have opened the same mark.
         lock.lease().takeover_mark.get_or_init(|| own.0);
         Ok(())
     }

@@ -26,7 +26,7 @@ impl Default for ConnectionLog {
 }
 
 impl ConnectionLog {
-    /// Logs a new connection. Any but the first is a reconnect or a failover.
+    /// Logs a new connection. Every connection after the first is logged as a reconnect or a failover.
     pub fn connected(&self, server: impl Display) {
         let server = server.to_string();
         let previous = lock(&self.last_server).replace(server.clone());
@@ -54,7 +54,7 @@ impl ConnectionLog {
         }
     }
 
-    /// Logs that the files of a connection's settings cannot be used.
+    /// Logs that the files with a connection's settings cannot be used, so that the last valid settings stay in use.
     pub fn stale_settings(&self, error: &Error) {
         if let Some(suppressed) = self.failures.admit() {
             log_event!(WARN, "lock.stale_settings", %error, suppressed, "keeping the last valid connection settings");

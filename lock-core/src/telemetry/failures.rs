@@ -1,4 +1,4 @@
-//! Logs the failures that an outage repeats.
+//! Logs the failures that occur repeatedly during an outage.
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::rate_limit::RateLimit;
@@ -12,7 +12,7 @@ pub(crate) struct FailureLog {
     extensions: RateLimit,
     releases: RateLimit,
     shed: RateLimit,
-    /// Whether an outage was logged, and its end was not.
+    /// Whether an outage has been logged, and the recovery from it has not been logged yet.
     is_in_outage: AtomicBool,
 }
 
@@ -57,7 +57,7 @@ impl FailureLog {
     }
 
     pub(crate) fn request_succeeded(&self) {
-        // The load avoids a write for each request.
+        // Read the flag before swapping it, so that a request normally causes no write.
         if !self.is_in_outage.load(Ordering::Relaxed) {
             return;
         }
@@ -67,6 +67,8 @@ impl FailureLog {
         }
     }
 
+    /// Applies the rate limit. If the event may be logged, records whether it shows an outage, and returns how many
+    /// events were suppressed before it.
     fn admit(&self, limit: &RateLimit, error: &Error) -> Option<u64> {
         let suppressed = limit.admit()?;
         self.is_in_outage.fetch_or(error.kind() == ErrorKind::Unavailable, Ordering::Relaxed);

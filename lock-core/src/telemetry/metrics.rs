@@ -18,7 +18,7 @@ static METADATA: Metadata<'_> = Metadata::new("lock_core", Level::INFO, Some(mod
 pub(crate) struct ClientMetrics {
     id: u64,
     clock: Clock,
-    /// `None` if each lock name has its own series.
+    /// The series that all locks share, or `None` if each lock name has its own series.
     common: Option<Metrics>,
 }
 
@@ -26,7 +26,7 @@ pub(crate) struct ClientMetrics {
 #[derive(Clone)]
 pub(crate) struct Metrics {
     series: Arc<Series>,
-    /// Also counts the holds, if the lock has a [`Role`].
+    /// A second gauge that counts the holds of a lock with a [`Role`]. It does nothing for other locks.
     held_in_role: Gauge,
 }
 
@@ -34,7 +34,8 @@ pub(crate) struct Metrics {
 #[derive(Clone)]
 pub(crate) struct SetMetrics(Arc<Acquisitions>);
 
-/// Every series is registered up front, so that it starts at zero: `increase()` misses the first sample of a counter.
+/// Every series is registered up front, so that it starts at zero. Otherwise a counter's first event would be lost,
+/// since Prometheus's `increase()` misses the first sample.
 struct Series {
     clock: Clock,
     acquisitions: Acquisitions,
@@ -87,14 +88,15 @@ pub(crate) struct Call<'a> {
     outcome: &'a Counter,
 }
 
-/// A lock that the application holds, until this is dropped.
+/// Counts a lock as held by the application, for as long as this value exists.
 pub(crate) struct Hold {
     metrics: Metrics,
     started: BootTime,
     _entry: Entry,
 }
 
-/// A request to the backend. Dropping it records its duration, and an error unless it has succeeded.
+/// A request to the backend. Dropping it records its duration, and also counts an error unless the request has
+/// succeeded.
 pub(crate) struct Request<'a> {
     series: &'a Series,
     operation: Operation,
@@ -115,7 +117,7 @@ impl ClientMetrics {
         client
     }
 
-    /// `name` is `None` if it is invalid.
+    /// Returns the metrics of a lock. `name` is `None` if the lock's name is invalid.
     pub(crate) fn for_lock(&self, name: Option<&LockName>) -> Metrics {
         match &self.common {
             Some(common) => common.clone(),
@@ -123,26 +125,26 @@ impl ClientMetrics {
         }
     }
 
-    /// Returns `metrics` with the gauge of `role`, which is registered now.
+    /// Registers the gauge of `role`, and returns a copy of `metrics` that also counts holds in that gauge.
     pub(crate) fn in_role(&self, metrics: &Metrics, role: Role, name: Option<&LockName>) -> Metrics {
         let metric = match role {
             Role::Permit => PERMITS_HELD,
             Role::Leader => LEADING,
         };
         let held_in_role =
-            self.with_name(name, |recorder, name| recorder.register_gauge(&key(metric, name, None), &METADATA));
+            self.with_name(name, |recorder, name| recorder.register_gauge(&series_key(metric, name, None), &METADATA));
         Metrics { held_in_role, ..metrics.clone() }
     }
 
-    /// Registers the series of a set, whose lowest name is `name`.
+    /// Registers the series of a set of locks. `name` is the set's first lock name in sort order.
     pub(crate) fn for_set(&self, name: Option<&LockName>) -> SetMetrics {
         self.with_name(name, |recorder, name| {
-            let key = |outcome| key(SET_ACQUISITIONS, name, Some(("outcome", outcome)));
+            let key = |outcome| series_key(SET_ACQUISITIONS, name, Some(("outcome", outcome)));
             SetMetrics(Arc::new(Acquisitions::new(|outcome| recorder.register_counter(&key(outcome), &METADATA))))
         })
     }
 
-    /// Calls `register` with the current recorder, and with `name` if names are labels.
+    /// Calls `register` with the current recorder. It passes `name` only if the client uses lock names as labels.
     fn with_name<T>(&self, name: Option<&LockName>, register: impl FnOnce(&dyn Recorder, Option<&LockName>) -> T) -> T {
         if self.common.is_some() {
             with_recorder(|recorder| register(recorder, None))
@@ -154,13 +156,14 @@ impl ClientMetrics {
         }
     }
 
-    /// Updates the age of the oldest held lock. The `metrics` crate has no gauges that are computed on a scrape.
+    /// Updates the age of the oldest held lock. This has to be called periodically, since the `metrics` crate has no
+    /// gauges that are computed on a scrape.
     pub(crate) fn refresh(&self) {
         refresh_ages(self.id);
     }
 
     fn register(&self, recorder: &dyn Recorder, name: Option<&LockName>) -> Metrics {
-        let key = |metric, label| key(metric, name, label);
+        let key = |metric, label| series_key(metric, name, label);
         let counter = |metric, label, value| recorder.register_counter(&key(metric, Some((label, value))), &METADATA);
         let histogram = |metric, label| recorder.register_histogram(&key(metric, label), &METADATA);
         let gauge = |metric| recorder.register_gauge(&key(metric, None), &METADATA);
@@ -186,9 +189,14 @@ impl ClientMetrics {
     }
 }
 
-fn key(metric: &'static str, name: Option<&LockName>, label: Option<(&'static str, &'static str)>) -> metrics::Key {
-    let name = name.map(|name| Label::new("lock", Arc::<str>::from(name.as_str())));
-    let labels = name.into_iter().chain(label.map(|(key, value)| Label::new(key, value)));
+/// Returns the key of a series. `name` becomes the label `lock`, and `label` is the key and value of another label.
+fn series_key(
+    metric: &'static str,
+    name: Option<&LockName>,
+    label: Option<(&'static str, &'static str)>,
+) -> metrics::Key {
+    let lock_label = name.map(|name| Label::new("lock", Arc::<str>::from(name.as_str())));
+    let labels = lock_label.into_iter().chain(label.map(|(key, value)| Label::new(key, value)));
     metrics::Key::from_parts(metric, Vec::from_iter(labels))
 }
 
@@ -210,7 +218,7 @@ impl Metrics {
         Request { series: &self.series, operation, started: self.series.clock.now(), has_succeeded: false }
     }
 
-    /// Counts an attempt to extend a lease. `loss` is the lease's state after it.
+    /// Counts an attempt to extend a lease. If the lease is lost after the attempt, `loss` is the reason.
     pub(crate) fn count_extension(&self, has_succeeded: bool, loss: Option<LossReason>) {
         let Extensions { extended, lost, failed } = &self.series.extensions;
         let counter = match loss {

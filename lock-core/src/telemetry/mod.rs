@@ -25,11 +25,11 @@ pub(crate) enum Operation {
 }
 
 impl Operation {
-    /// In the order of the variants.
+    /// The name of each operation, in the order of the variants.
     const NAMES: [&str; 3] = ["acquire", "extend", "release"];
 }
 
-/// What a lock stands for in a primitive.
+/// What a held lock represents in a semaphore or an election.
 #[derive(Clone, Copy)]
 pub(crate) enum Role {
     Permit,
@@ -39,11 +39,13 @@ pub(crate) enum Role {
 /// Why a periodic job was skipped.
 #[derive(Clone, Copy)]
 pub(crate) enum Skip {
+    /// The period's run has already been recorded.
     Recorded,
+    /// The job's lock is held.
     Held,
-    /// The record is from a period of another length.
+    /// The recorded run belongs to a period of a different length.
     OtherPeriod,
-    /// The period ended during the requests before the run.
+    /// The period ended during the requests that precede the run.
     Ended,
 }
 
@@ -65,7 +67,7 @@ impl Skip {
 #[derive(Clone, Copy)]
 pub(crate) enum JobFailure {
     Job,
-    /// The lock or the record of the period.
+    /// A request for the job's lock, or for the record of the period.
     Lock,
 }
 
@@ -81,7 +83,8 @@ impl JobFailure {
     }
 }
 
-/// Logs a named event. The name is also a field, since subscribers do not print the name in the metadata.
+/// Logs a named event. The name is repeated in the field `event`, since subscribers do not print the name that is in an
+/// event's metadata.
 macro_rules! log_event {
     ($level:ident, $name:literal, $($fields:tt)+) => {
         tracing::event!(name: $name, tracing::Level::$level, event = $name, $($fields)+)

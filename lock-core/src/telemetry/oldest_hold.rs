@@ -1,6 +1,7 @@
 //! The age of the oldest held lock.
 //!
-//! All clients of a process record to the same series. Counts add up by themselves, but a maximum needs a common list.
+//! All clients of a process record to the same series. For a count, each client can simply add its own share. The
+//! oldest age is a maximum, so it needs a list of holds that all clients share.
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -34,14 +35,14 @@ pub(super) struct AgeGauge(Arc<Inner>);
 
 struct Inner {
     gauge: Gauge,
-    /// Kept here, so that a hold needs no system call to find it.
+    /// This process's value of `HOLDS`. It is cached here, since looking it up for each hold would take a system call.
     all: &'static AllHolds,
     series: SeriesId,
     client: u64,
     clock: Clock,
 }
 
-/// Keeps a hold in the list until it is dropped.
+/// Keeps a hold in the list. Dropping the entry removes the hold.
 pub(super) struct Entry {
     gauge: AgeGauge,
     number: u64,
@@ -72,7 +73,7 @@ impl AgeGauge {
     }
 }
 
-/// Updates the series whose oldest hold belongs to `client`.
+/// Updates the gauge of each series whose oldest hold belongs to `client`.
 pub(super) fn refresh_ages(client: u64) {
     for Hold { started, gauge } in lock(HOLDS.get()).values().filter_map(|holds| holds.values().next()) {
         if gauge.0.client == client {

@@ -1,4 +1,5 @@
-//! Sheds a call on the caller's thread, if so many are pending that their keepers would saturate the client's thread.
+//! Counts the pending calls. If there are so many that their keepers would saturate the client's thread, new calls are
+//! shed on the caller's thread.
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -8,11 +9,11 @@ use crate::{BootTime, Clock};
 
 const MAX: usize = 20_000;
 
-/// Counts the keepers that have not run yet, or wait for admission.
+/// Counts the keepers that have not run yet, and those that are waiting for admission.
 #[derive(Default)]
 pub(crate) struct Backlog {
     count: AtomicUsize,
-    /// When the count reached its maximum. It is reset once the count has halved.
+    /// The time at which the count reached `MAX`. It is cleared once the count has fallen below half of `MAX`.
     filled_at: Mutex<Option<BootTime>>,
 }
 
@@ -22,12 +23,13 @@ impl Backlog {
     }
 
     pub(crate) fn remove(&self) {
-        if self.count.fetch_sub(1, Relaxed) == MAX / 2 {
+        let previous_count = self.count.fetch_sub(1, Relaxed);
+        if previous_count == MAX / 2 {
             *lock(&self.filled_at) = None;
         }
     }
 
-    /// Returns for how long it has been full, if there is no room now.
+    /// Returns how long the backlog has been full, or `None` if it has room now.
     pub(crate) fn full_for(&self, clock: &Clock) -> Option<Duration> {
         if self.count.load(Relaxed) < MAX {
             return None;

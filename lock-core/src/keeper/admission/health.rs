@@ -1,6 +1,6 @@
-//! What has happened to the admitted calls since the last response.
+//! Detects an outage, by tracking what has happened to the admitted calls since the service's last response.
 //!
-//! An outage is a time without any response, and not a rate of errors.
+//! An outage is defined as a period without any response, and not by the rate of errors.
 use std::time::Duration;
 
 use crate::{BootTime, Error, ErrorKind};
@@ -10,11 +10,12 @@ const STALE_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Health {
-    /// Since when a response has been expected.
+    /// The time since which the client has been waiting for a response.
     waiting_since: Option<BootTime>,
+    /// The time since which no call has been in flight. It is set only after a failure.
     idle_since: Option<BootTime>,
     pub(super) last_error: Option<Error>,
-    /// How many first attempts have failed, and may need a release.
+    /// The number of failed first attempts that may have taken effect, and so may need a release.
     pub(super) calls_in_doubt: usize,
 }
 
@@ -55,7 +56,8 @@ impl Health {
     }
 }
 
-/// Returns whether `error` counts towards an outage. Any other is a response, so the service is available.
+/// Returns whether `error` counts towards an outage. Any other kind of error is a response from the service, and so
+/// shows that the service is available.
 pub(super) fn is_failure(error: &Error) -> bool {
     error.kind() == ErrorKind::Unavailable
 }

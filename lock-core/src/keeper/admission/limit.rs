@@ -1,29 +1,35 @@
-//! How many calls may be in flight. It follows from their latency, so it needs no knowledge of the backend.
+//! The limit on the number of calls in flight. It is derived from the latency of the calls, so it needs no knowledge of
+//! the backend.
 //!
-//! The target is about twice the latency without load. A call that meets it shows that the service can handle the
-//! calls that were in flight at its start, and more in proportion. A slower one halves that number, which still keeps
-//! the service busy. If the service itself has become slower, the limit reaches its minimum, where that is measured.
+//! The target latency is about twice the latency without load. If a call meets the target, the service can handle as
+//! many calls as were in flight when that call started, and proportionally more if the call was faster than the target.
+//! The limit is raised accordingly. If the latency exceeds the target, the limit falls to half of the number that were
+//! in flight, which still keeps the service busy.
 //!
-//! The load of other clients looks like a slower service, and so raises the target. Two ceilings stop that: before
-//! calls time out, and before extensions do.
+//! If the service itself has become slower, the limit keeps falling until it reaches its minimum. There, the latency
+//! without load is measured again, which raises the target.
+//!
+//! Load from other clients looks like a slower service, and so raises the target too. The target therefore has two
+//! ceilings. One keeps calls from timing out, and the other keeps extensions from timing out.
 use std::time::Duration;
 
 use crate::BootTime;
 
-/// With so few calls in flight, their latency counts as that without load.
+/// The lowest limit. With at most this many calls in flight, their latency counts as the latency without load.
 const MIN: usize = 8;
 
-/// A new client sends a moderate burst without a delay.
+/// The limit of a new client. It lets a moderate burst of calls start without a delay.
 const INITIAL: usize = 256;
 
-/// The highest factor by which one round trip raises the limit. With a higher one, it would oscillate on a backend that
-/// sends batches.
+/// The highest factor by which one round trip raises the limit. With a higher factor, the limit would oscillate on a
+/// backend that sends batches.
 const MAX_GROWTH: f32 = 2.0;
 
 /// Replaces [`MAX_GROWTH`] until a call has missed the target, so that a large first burst needs few round trips.
 const INITIAL_MAX_GROWTH: f32 = 4.0;
 
-/// Added to the target, since the latency of a nearby server varies by large factors, and batches need a queue.
+/// A margin that is added to the target latency. The latency of a nearby server varies by large factors, and a backend
+/// can form batches only if some calls are queued.
 const TOLERANCE: Duration = Duration::from_millis(250);
 
 /// How long a slow extension lowers the target.
@@ -32,17 +38,17 @@ const CEILING_PERIOD: Duration = Duration::from_secs(10);
 pub(super) struct Limit {
     pub(super) current: usize,
     max_growth: f32,
-    /// A moving average, once there has been a response.
+    /// The moving average of the latency, or `None` before the first response.
     pub(super) latency: Option<Duration>,
     unloaded_latency: Duration,
     lowest_latency: Duration,
-    /// Zero until the first response.
+    /// The target latency. It is zero until the first response.
     pub(super) target: Duration,
     op_timeout: Duration,
     ceiling: Option<Ceiling>,
 }
 
-/// A temporary limit on the target: the latency that a slow extension has exceeded.
+/// A temporary ceiling on the target latency. `latency` is the threshold that a slow extension has exceeded.
 #[derive(Clone, Copy)]
 struct Ceiling {
     latency: Duration,
@@ -52,7 +58,7 @@ struct Ceiling {
 /// The conditions at the start of a call.
 #[derive(Clone, Copy)]
 pub(super) struct Load {
-    /// Including the call itself.
+    /// The number of calls in flight, including the call itself.
     pub(super) in_flight: usize,
     pub(super) target: Duration,
 }
@@ -83,7 +89,7 @@ impl Limit {
     }
 
     pub(super) fn on_response(&mut self, load: Load, elapsed: Duration, now: BootTime) {
-        // The length of a stall does not predict the latency of the next call.
+        // Cap the sample at twice the target, since the length of a stall does not predict the next call's latency.
         let sample = if load.target.is_zero() { elapsed } else { elapsed.min(load.target * 2) };
         let latency = self.latency.map_or(sample, |average| (average * 7 + sample) / 8);
         self.latency = Some(latency);
@@ -93,7 +99,7 @@ impl Limit {
             self.target = latency * 2 + TOLERANCE;
         }
         if load.in_flight <= MIN && self.current >= 2 * MIN {
-            // A call so far below the limit does not show whether the limit is right.
+            // So few calls were in flight that this call does not show whether the limit is right.
             return;
         }
         let target = self.target.min(self.ceiling(now));
@@ -106,6 +112,7 @@ impl Limit {
         }
     }
 
+    /// Returns the highest target latency that is allowed at `now`.
     fn ceiling(&self, now: BootTime) -> Duration {
         let mut ceiling = self.op_timeout * 3 / 5;
         if let Some(Ceiling { latency, until }) = self.ceiling
@@ -113,7 +120,8 @@ impl Limit {
         {
             ceiling = ceiling.min(latency);
         }
-        // Fewer calls do not make a distant service any faster.
+        // Keep the ceiling above the lowest latency ever measured, since sending fewer calls does not make a distant
+        // service any faster.
         ceiling.max(self.lowest_latency * 5 / 4)
     }
 }

@@ -1,11 +1,12 @@
 //! Admission control: decides when a client starts an acquire, or retries a release.
 //!
-//! Without it, a backlog outlasts its cause. Calls wait in the backend or the server until they time out, and each
-//! adds a retry and a release. Here they wait before they are sent, so one that is shed leaves nothing behind.
+//! Without admission control, a backlog outlasts its cause: calls wait in the backend or the server until they time
+//! out, and each timeout adds a retry and a release. With admission control, calls wait before they are sent. A call
+//! that is shed, which means dropped unsent, then leaves nothing behind at the service.
 //!
-//! - [`limit`] keeps the service's queue short, which protects the extensions. Those never wait here.
-//! - [`health`] detects an outage, during which only probes are sent.
-//! - [`scheduler`] divides the calls among the classes, and [`queue`] chooses the next of one class.
+//! - [`limit`] keeps the service's queue short, which protects the extensions. Extensions need no admission.
+//! - [`health`] detects an outage, during which only a few calls are sent, as probes.
+//! - [`scheduler`] chooses the class that has the next turn, and [`queue`] chooses the next call within a class.
 //! - [`backlog`] bounds the number of waiting calls.
 mod backlog;
 mod health;
@@ -24,7 +25,7 @@ use crate::lease::Signal;
 use crate::lifecycle::{Admission, Class, ExtendRequest, Settings};
 use crate::{BootTime, Clock, Error};
 
-/// How often waiting calls are checked for a due probe.
+/// How often the scheduler checks whether a waiting call may be sent as a probe.
 const TICK: Duration = Duration::from_millis(50);
 
 pub(crate) struct AdmissionControl {
@@ -67,12 +68,13 @@ impl AdmissionControl {
     }
 }
 
-/// A keeper's place in a queue, or its share of the limit. Dropping it frees either.
+/// A keeper's place in an admission queue, or its admitted call, which counts towards the limit. Dropping the slot
+/// gives up that place or that call.
 pub(super) struct Slot<'a> {
     control: &'a Arc<AdmissionControl>,
     signal: Arc<Signal>,
     state: State,
-    /// Whether `request` was called since `withdraw_unless_requested`.
+    /// Whether `request` was called since the last call of `withdraw_unless_requested`.
     is_requested: bool,
 }
 
@@ -84,13 +86,14 @@ enum State {
 }
 
 impl Slot<'_> {
-    /// Returns whether a call may start. Otherwise the signal is notified when the result has changed.
+    /// Requests admission for a call. If the result is `Delayed`, the keeper's signal is notified once the call is
+    /// admitted.
     pub(super) fn request(&mut self, class: Class, deadline: BootTime, now: BootTime) -> Admission {
         self.is_requested = true;
         let mut scheduler = lock(&self.control.scheduler);
         let call = match self.state {
             State::Waiting { class, id } if scheduler.is_waiting(class, id) => return Admission::Delayed,
-            // It has left the queue, so it was either admitted or shed.
+            // The call has left the queue, so it was either admitted or shed.
             State::Waiting { id, .. } => scheduler.take_admitted(id),
             State::Idle | State::InFlight(_) => scheduler.try_start(class, now),
         };
@@ -123,7 +126,8 @@ impl Slot<'_> {
         }
     }
 
-    /// Records the end of the admitted call, if there is one. It `is_wasted` if its caller has stopped waiting.
+    /// Records the end of the admitted call, if there is one. `is_wasted` means that the call's caller has stopped
+    /// waiting.
     pub(super) fn finish(&mut self, error: Option<&Error>, is_wasted: bool, now: BootTime) {
         if let State::InFlight(call) = self.state {
             self.state = State::Idle;
@@ -154,7 +158,8 @@ impl Drop for Slot<'_> {
     }
 }
 
-/// Runs while calls wait, since during an outage no response admits the next one.
+/// Periodically admits waiting calls, for as long as there are any. Normally each response admits the next call, but
+/// during an outage there are no responses.
 async fn tick(control: Arc<AdmissionControl>) {
     loop {
         tokio::time::sleep(TICK).await;

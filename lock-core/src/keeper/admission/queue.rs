@@ -1,4 +1,5 @@
-//! The waiting calls of one class. The oldest goes first, if its caller still has time for the response.
+//! The waiting calls of one class. The oldest call goes first, provided that its caller can still wait long enough for
+//! the response.
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,12 +7,16 @@ use std::time::Duration;
 use crate::BootTime;
 use crate::lease::Signal;
 
-/// Probes follow each other at this interval, after a burst that leaves a client with few calls unaffected.
+/// The interval between probes, after an initial burst.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+/// How many probes may start without that interval. A client with only a few calls is therefore never delayed.
 const PROBE_BURST: u32 = 16;
 
-/// A caller with its own timeout has no known deadline, so the oldest calls may all be cancelled in flight. After each
-/// such call, this many of the newest go first.
+/// After each wasted call, this many of the newest calls go first. A call is wasted if its caller stops waiting while
+/// it is in flight.
+///
+/// If callers apply their own timeouts, the client does not know their deadlines. Always choosing the oldest call could
+/// then waste every call.
 const NEWEST_PER_WASTED: usize = 16;
 
 pub(super) struct Entry {
@@ -21,8 +26,8 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// Returns whether enough time remains for the response: twice the latency, or half of a short wait, since its call
-    /// may be faster than the average.
+    /// Returns whether enough time remains for the response. Normally that takes twice the average `latency`. For a
+    /// call with a short wait, half of its whole wait is enough, since the call may be faster than the average.
     fn can_succeed(&self, latency: Duration, now: BootTime) -> bool {
         let whole_wait = self.deadline.since(self.queued_at);
         self.deadline.since(now) > (latency * 2).min(whole_wait / 2)
@@ -31,16 +36,16 @@ impl Entry {
 
 #[derive(Default)]
 pub(super) struct Queue {
-    /// By their IDs, which increase.
+    /// The waiting calls by their IDs. A newer call has a higher ID.
     pub(super) entries: BTreeMap<u64, Entry>,
-    /// How many of the next calls are chosen from the newest.
+    /// How many of the next calls are taken from the newest end of the queue.
     newest_first: usize,
-    /// When a whole burst of probes is allowed again.
+    /// The time from which a whole burst of probes is allowed again.
     probes_refilled_at: Option<BootTime>,
 }
 
 impl Queue {
-    /// Removes the next call, and sheds those before it that would get no response in time.
+    /// Removes and returns the next call with its ID. Calls ahead of it that would not get a response in time are shed.
     pub(super) fn pop(&mut self, latency: Duration, now: BootTime) -> Option<(u64, Entry)> {
         let is_newest = self.newest_first > 0;
         self.newest_first = self.newest_first.min(self.entries.len()).saturating_sub(1);
@@ -58,6 +63,7 @@ impl Queue {
         self.newest_first = self.entries.len().min(self.newest_first + NEWEST_PER_WASTED);
     }
 
+    /// Sheds all calls that were queued at or before `time`.
     pub(super) fn shed_queued_until(&mut self, time: BootTime) {
         while let Some(oldest) = self.entries.first_entry()
             && oldest.get().queued_at <= time
@@ -66,7 +72,7 @@ impl Queue {
         }
     }
 
-    /// Returns whether a probe may start now, and counts it.
+    /// Returns whether a probe may start now. If so, it counts that probe as started.
     pub(super) fn take_probe(&mut self, now: BootTime) -> bool {
         let refilled_at = self.probes_refilled_at.unwrap_or(now).max(now) + PROBE_INTERVAL;
         let is_due = refilled_at <= now + PROBE_INTERVAL * PROBE_BURST;

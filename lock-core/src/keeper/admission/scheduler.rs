@@ -10,19 +10,24 @@ use crate::lifecycle::Class::{self, Blocking, Retry, Single, Waiting};
 use crate::lifecycle::Settings;
 use crate::{BootTime, Error, ErrorKind};
 
-/// The turns of the classes. While any other call waits, retries have at most a quarter of them.
+/// The order in which the classes take turns. While a call of any other class is waiting, retries get at most a quarter
+/// of the turns.
 const TURNS: [Class; 10] = [Blocking, Single, Waiting, Blocking, Single, Waiting, Blocking, Single, Waiting, Retry];
 
-/// A retry needs this many earlier responses, unless it is a probe. That bounds retries when errors are fast.
+/// What a retry costs from the retry budget, unless it is sent as a probe. Each response adds 1 to the budget. This
+/// bounds the number of retries when calls fail quickly.
 const RETRY_COST: usize = 4;
-/// A successful retry allows four more, so that the backlog of an idle client drains too.
+/// What a successful retry adds to the budget. It pays for four more retries, so that the backlog of retries drains
+/// even if the client makes no other calls.
 const RETRY_REWARD: usize = 4 * RETRY_COST;
 const MAX_RETRY_BUDGET: usize = 64 * RETRY_COST;
 
-/// Once an outage has left this many claims to release, only retries probe the service, which bounds the memory.
+/// Once an outage has left this many claims to release, only retries may probe the service. A new call could leave
+/// another such claim, so this bounds the client's memory use.
 const MAX_IN_DOUBT: usize = 256;
 
-/// On a sharded service, any new call may be for a healthy shard. So this many can be in flight during an outage.
+/// How many calls may be in flight during an outage of a sharded service. The number is high because any new call may
+/// be for a healthy shard.
 const MAX_SHARD_PROBES: usize = 1024;
 
 /// An admitted call.
@@ -34,9 +39,9 @@ pub(super) struct Call {
 }
 
 pub(super) struct Scheduler {
-    /// In the order of [`Class`].
+    /// One queue for each [`Class`], in the order of its variants.
     queues: [Queue; 4],
-    /// The calls that have left a queue, and whose keepers have not run yet. They count as in flight.
+    /// The calls that were admitted from a queue, but whose keepers have not run since. They count as in flight.
     admitted: HashMap<u64, Call>,
     in_flight: usize,
     pub(super) limit: Limit,
@@ -95,7 +100,8 @@ impl Scheduler {
 
     pub(super) fn withdraw(&mut self, class: Class, id: u64, now: BootTime) {
         self.queues[class as usize].entries.remove(&id);
-        if self.take_admitted(id).is_some() {
+        let was_admitted = self.take_admitted(id).is_some();
+        if was_admitted {
             self.free_one(now);
         }
     }
@@ -108,7 +114,8 @@ impl Scheduler {
         {
             self.health.on_failure(error, call.class == Retry);
             if has_outage_backlog && call.class == Single && !self.is_sharded {
-                // The attempts of the calls that were already waiting would have failed too.
+                // Shed the single attempts that were already waiting when this call started. If they had been sent
+                // then, they would have failed too.
                 queue.shed_queued_until(call.started_at);
             }
         } else {
@@ -126,6 +133,7 @@ impl Scheduler {
         self.free_one(now);
     }
 
+    /// Records that one call is no longer in flight, and admits waiting calls.
     pub(super) fn free_one(&mut self, now: BootTime) {
         self.in_flight -= 1;
         if self.in_flight == 0 {
@@ -171,7 +179,8 @@ impl Scheduler {
         None
     }
 
-    /// Returns whether a call may start now, and charges it to the probes or the retry budget if it needs one.
+    /// Returns whether a call may start now. If the call is a probe or a retry, this also charges it to the allowance
+    /// of probes or to the retry budget.
     fn take_permission(&mut self, class: Class, now: BootTime) -> bool {
         if self.is_outage(now) {
             if self.is_sharded && class != Retry {

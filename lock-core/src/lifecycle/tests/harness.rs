@@ -32,7 +32,7 @@ pub(super) fn granted(ttl: u64) -> Event {
     Event::AcquireResponse(Ok(Attempt::Granted(Grant::new(FencingToken::MAX, ms(ttl)))))
 }
 
-/// A lifecycle, with the conditions for its next event and the results of its last.
+/// A lifecycle, with the conditions for its next event and the results of its last event.
 pub(super) struct Harness {
     pub(super) lifecycle: Lifecycle,
     pub(super) settings: Settings,
@@ -42,7 +42,7 @@ pub(super) struct Harness {
     pub(super) lease: LeaseStatus,
     pub(super) command: Option<CommandKind>,
     pub(super) admission: Admission,
-    /// The class for which it has last requested admission.
+    /// The class of the lifecycle's last admission request.
     pub(super) class: Cell<Option<Class>>,
     pub(super) extensions: Vec<ExtendRequest>,
     actions: Vec<String>,
@@ -82,7 +82,7 @@ impl Harness {
         Self::new(Notice::Push, options, HoldOptions::default())
     }
 
-    /// Returns one that was granted the lock at 0, and watches it. Its lease ends at 29,938.
+    /// Returns a holder that was granted the lock at 0 ms, and is watching its grant. Its lease ends at 29,938 ms.
     pub(super) fn holder(options: HoldOptions) -> Self {
         let mut holder = Self::new(Notice::Push, UNLIMITED, options);
         holder.wake().send(0, granted(TTL)).waits_until(100).wake().does("Watch");
@@ -93,17 +93,18 @@ impl Harness {
         self.handle(at(now), event)
     }
 
-    /// Wakes it at its deadline.
+    /// Wakes the lifecycle at its deadline.
     pub(super) fn wake(&mut self) -> &mut Self {
         self.handle(self.deadline.unwrap(), Event::Wakeup)
     }
 
-    /// Responds to its last extension.
+    /// Delivers `response` for the lifecycle's last extension request.
     pub(super) fn respond(&mut self, now: u64, response: Result<Extension>) -> &mut Self {
         let request = self.extensions.pop().unwrap();
         self.send(now, Event::ExtendResponse(request, response))
     }
 
+    /// Asserts that the last event caused exactly these actions.
     #[track_caller]
     pub(super) fn does(&mut self, actions: &str) -> &mut Self {
         assert_eq!(self.actions.join(", "), actions);

@@ -24,7 +24,7 @@ fn extend(holder: &mut Harness, now: u64, ttl: u64) -> &mut Harness {
 #[test]
 fn an_extension_is_due_after_a_third_of_the_ttl_and_counts_from_its_request() {
     let mut holder = holder();
-    // 6,000 and 15,888, rounded down to multiples of 256.
+    // The two extensions are due at 6,000 ms and 15,888 ms, and each time is rounded down to a multiple of 256 ms.
     holder.waits_until(5888).send(5887, Wakeup).does("").wake().does("SendExtend").waits_until(10_888);
     assert_eq!(holder.extensions[0].timeout, ms(TTL / 2));
     holder.send(6000, Wakeup).does("");

@@ -4,7 +4,7 @@ use crate::lifecycle::Event::{self, Panicked, ReleaseResponse, Wakeup};
 use crate::lifecycle::{Admission, HoldOptions};
 use crate::{Error, ErrorKind, Release};
 
-/// Returns one that has sent its release at 1,000.
+/// Returns a holder that has sent its release at 1,000 ms.
 fn releasing() -> Harness {
     let mut holder = Harness::holder(HoldOptions::default());
     holder.lease = LeaseStatus::Released;
