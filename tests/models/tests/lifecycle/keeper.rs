@@ -1,4 +1,4 @@
-//! Stands for the driver, the caller and the lease of one claim.
+//! Models the driver, the caller and the lease of one claim.
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -11,13 +11,13 @@ use crate::lifecycle::{AcquireOptions, Action, Admission, Conditions, Event, Lif
 use crate::scenario::{Scenario, TTL};
 use crate::service::{Request, Response};
 
-/// A hashable lifecycle. Its errors and its claim cannot be hashed, so this hashes its `Debug` output, which shows all
-/// of its state.
+/// A hashable lifecycle. A lifecycle contains errors and a claim, which cannot be hashed. The snapshot therefore hashes
+/// the lifecycle's `Debug` output, which shows all of its state.
 #[derive(Clone, Debug)]
 pub(crate) struct Snapshot {
     pub(crate) lifecycle: Arc<Lifecycle>,
     hash: u64,
-    /// The index of its state in [`STATES`].
+    /// The index of the lifecycle's state in [`STATES`].
     pub(crate) state: usize,
 }
 
@@ -39,11 +39,12 @@ pub(crate) const STATES: [&str; 12] = [
 impl Snapshot {
     fn new(lifecycle: Lifecycle) -> Self {
         let text = format!("{lifecycle:?}");
-        let name = text.split_once("state: ").map_or("Done", |(_, name)| name);
-        let state = STATES.iter().position(|state| name.starts_with(state)).unwrap();
+        // The rest of the text, from the name of the state on. Only the phase `Done` has no field `state`.
+        let from_state = text.split_once("state: ").map_or("Done", |(_, rest)| rest);
+        let state = STATES.iter().position(|state| from_state.starts_with(state)).unwrap();
         let mut hasher = DefaultHasher::new();
-        // The history of a claim that has left nothing behind makes no difference.
-        if name != "Done" || lifecycle.remote.needs_release() {
+        // All claims that are done and need no release get the same hash, since their history no longer matters.
+        if from_state != "Done" || lifecycle.remote.needs_release() {
             text.hash(&mut hasher);
         }
         Self { lifecycle: Arc::new(lifecycle), hash: hasher.finish(), state }
@@ -65,10 +66,10 @@ impl PartialEq for Snapshot {
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub(crate) struct Keeper {
     pub(crate) snapshot: Snapshot,
-    /// When it needs a wakeup, or `None` if it is done.
+    /// The time of the keeper's next wakeup, or `None` if the keeper is done.
     pub(crate) wakes_at: Option<BootTime>,
     pub(crate) is_closing: bool,
-    /// Whether its requests have to wait for admission.
+    /// Whether the keeper's requests have to wait for admission.
     pub(crate) is_overloaded: bool,
     pub(crate) is_caller_gone: bool,
     pub(crate) replies: u8,
@@ -76,9 +77,9 @@ pub(crate) struct Keeper {
     pub(crate) command: Option<CommandKind>,
     pub(crate) is_watching: bool,
     pub(crate) calls: Vec<Call>,
-    /// The index of the keeper that releases its previous owner ID.
+    /// The index of the keeper that releases this claim's previous owner ID.
     pub(crate) old_claim: Option<usize>,
-    /// The owner ID for which it has sent a release.
+    /// The owner ID for which the keeper has sent a release.
     released: Option<OwnerId>,
     pub(crate) has_sent_after_release: bool,
 }
@@ -103,7 +104,7 @@ pub(crate) enum Stage {
     Spawned,
     Sent,
     Responded(Response),
-    /// The keeper no longer waits for it, but it may still arrive.
+    /// The keeper no longer waits for the call, but its request may still reach the service.
     Orphaned,
 }
 
@@ -201,7 +202,8 @@ impl Keeper {
         self.calls.retain(|call| call.stage == Stage::Orphaned || !is_cancelled(call));
     }
 
-    /// Returns the keeper that the lifecycle has started for its old owner ID, if any.
+    /// Passes `event` to the lifecycle, and performs its actions. If the lifecycle has replaced an owner ID that needs
+    /// a release, returns a new keeper for that release.
     pub(crate) fn handle(&mut self, scenario: &Scenario, now: BootTime, event: Event) -> Option<Self> {
         let admission = if self.is_overloaded { Admission::Delayed } else { Admission::Granted };
         let conditions = Conditions {
@@ -228,7 +230,8 @@ impl Keeper {
             action => self.perform(action, claim, now),
         });
 
-        // An action may have signalled an earlier wakeup. A deadline of `None` wins, since the keeper is then done.
+        // An action may have signalled an earlier wakeup, so take the minimum. `None` is less than any `Some`, so a
+        // keeper that is done gets no wakeup.
         self.wakes_at = deadline.min(self.wakes_at);
         self.snapshot = Snapshot::new(lifecycle);
         if deadline.is_none() {
@@ -267,7 +270,8 @@ impl Keeper {
             }
             Action::EndLease(..) => self.end_lease(LeaseStatus::Lost),
             Action::TakeCommand | Action::ReportRelease { .. } => self.command = None,
-            // The model can let any call time out, and has no local queue and no log.
+            // The other actions need no modelling: the model can already let any call time out, and it has no local
+            // queue and no log.
             _ => {}
         }
     }

@@ -1,7 +1,7 @@
 //! Checks lock-core's `Lifecycle` in every interleaving of two claims, a service, a network and a clock.
 //!
-//! The lifecycle is private, so this program compiles its source files again. That also shows that they need nothing
-//! else of lock-core's private code. `scripts/test-mutants` has a flaw for each property.
+//! The lifecycle is private, so this program compiles its source files again. That also shows that those files depend
+//! on no other private code of lock-core. For each property, `scripts/test-mutants` injects a flaw that violates it.
 #![cfg(test)]
 
 #[path = "../../../../lock-core/src/base/backoff.rs"]
@@ -49,6 +49,7 @@ fn check(disturbances: u8) {
         let name = scenario.name;
         let checker = scenario.checker().finish_when(HasDiscoveries::AnyFailures).spawn_dfs().join();
         for (property, path) in checker.discoveries() {
+            // A discovery is either an example of reaching one of `STATES`, or a violation of another property.
             assert!(keeper::STATES.contains(&property), "violated: {property}\n{name}: {:?}", path.into_actions());
             reached.insert(property);
         }

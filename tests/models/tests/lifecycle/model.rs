@@ -1,7 +1,7 @@
-//! What can happen in each state, and what has to be true in it.
+//! The steps that are possible in each state of the model, and the properties that must hold in every state.
 //!
-//! The clock can advance at any step, so the first claim and its messages can be late by any time. Clocks do not
-//! drift, and the service loses no data.
+//! The clock can advance at any step, so the first claim and its messages can be delayed for any length of time. Clocks
+//! do not drift, and the service loses no data.
 use lock_core::{Attempt, BootTime, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Release};
 use stateright::{Model, Property};
 
@@ -20,16 +20,19 @@ pub(crate) struct World {
     now: BootTime,
     service: Service,
     keepers: Vec<Keeper>,
+    /// How many more disturbances may occur.
     disturbances: u8,
-    /// Whether a request has arrived after its keeper gave up on it. Only a release can then limit how long it lasts.
+    /// Whether a request has reached the service after its keeper gave up on it. The keeper then cannot know when the
+    /// resulting entry expires, so only a release can limit the entry's lifetime.
     had_late_request: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Step {
     Tick,
-    /// With the index of a keeper.
+    /// A normal step of the keeper with this index.
     Normal(usize, Normal),
+    /// A disturbance of the keeper with this index.
     Disturb(usize, Disturbance),
 }
 
@@ -43,6 +46,7 @@ pub(crate) enum Normal {
     Release,
 }
 
+/// In `Overdue`, `Timeout` and `Reject`, the number is the index of one of the keeper's calls.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Disturbance {
     Overdue(usize),
@@ -81,7 +85,8 @@ impl Model for Scenario {
     fn next_state(&self, world: &World, step: Step) -> Option<World> {
         let mut world = world.clone();
         world.apply(self, step);
-        // Once the second claim has started, nothing delays it. That saves most of the states.
+        // Once the second claim has started, run its steps immediately, except for its release. That removes most of
+        // the states that would have to be explored.
         while world.keepers[SECOND].has_started() {
             let next = world.normal_steps(&world.keepers[SECOND]).into_iter().find(|step| *step != Normal::Release);
             let Some(step) = next else { break };
@@ -140,7 +145,8 @@ impl World {
         }
     }
 
-    /// Returns whether `keeper` is still running, or `close` would report its lock.
+    /// Returns whether `keeper` accounts for its entry at the service: either the keeper is still running, or `close`
+    /// would report its lock as unreleased.
     fn accounts_for_entry(&self, scenario: &Scenario, keeper: &Keeper) -> bool {
         let remote = &keeper.snapshot.lifecycle.remote;
         let is_unexpired = self.now < remote.expires_by(&scenario.settings.capabilities) || self.had_late_request;
@@ -200,6 +206,7 @@ impl World {
         possible
     }
 
+    /// Applies a normal step to the keeper at `index`. Returns the event for its lifecycle, if the step causes one.
     fn proceed(&mut self, scenario: &Scenario, index: usize, step: Normal) -> Option<Event> {
         let keeper = &mut self.keepers[index];
         match step {
@@ -235,6 +242,7 @@ impl World {
         None
     }
 
+    /// Like `proceed`, for a disturbance.
     fn disturb(&mut self, index: usize, disturbance: Disturbance) -> Option<Event> {
         self.disturbances -= 1;
         let keeper = &mut self.keepers[index];
@@ -276,14 +284,14 @@ impl World {
 }
 
 fn event_of(request: Request, response: Response) -> Event {
-    let has_succeeded = match response {
+    let outcome = match response {
         Response::Success => Ok(true),
         Response::Refusal => Ok(false),
         Response::Rejection => Err(Error::new(ErrorKind::Denied, "rejected")),
         Response::Timeout => Err(Error::new(ErrorKind::Unavailable, "timed out")),
     };
     match request {
-        Request::Acquire { ttl, .. } => Event::AcquireResponse(has_succeeded.map(|is_granted| {
+        Request::Acquire { ttl, .. } => Event::AcquireResponse(outcome.map(|is_granted| {
             if is_granted {
                 Attempt::Granted(Grant::new(FencingToken::MAX, ttl))
             } else {
@@ -292,10 +300,10 @@ fn event_of(request: Request, response: Response) -> Event {
         })),
         Request::Extend(request) => Event::ExtendResponse(
             request,
-            has_succeeded.map(|is_held| if is_held { Extension::extended(request.ttl) } else { Extension::Lost }),
+            outcome.map(|is_held| if is_held { Extension::extended(request.ttl) } else { Extension::Lost }),
         ),
-        Request::Release { .. } => Event::ReleaseResponse(
-            has_succeeded.map(|was_held| if was_held { Release::Released } else { Release::NotHeld }),
-        ),
+        Request::Release { .. } => {
+            Event::ReleaseResponse(outcome.map(|was_held| if was_held { Release::Released } else { Release::NotHeld }))
+        }
     }
 }

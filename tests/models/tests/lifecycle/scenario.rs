@@ -1,4 +1,5 @@
-//! The settings of one run. No single run can combine them all.
+//! The settings of one run of the model checker. There are several scenarios, since no single run can combine all
+//! settings.
 use std::time::Duration;
 
 use lock_core::{Capabilities, Notice, Order, Scope, TtlPer};
@@ -6,16 +7,17 @@ use lock_core::{Capabilities, Notice, Order, Scope, TtlPer};
 use crate::lease::HoldOptions;
 use crate::lifecycle::Settings;
 
-/// The clock moves in these steps, and each shorter timer is due after one.
+/// The clock advances in steps of this length. Any shorter timer is due after one step.
 pub(crate) const TICK: Duration = Duration::from_secs(1);
 
 pub(crate) const TTL: Duration = Duration::from_secs(3);
 
-/// The first claim has these options, and suffers the disturbances. The second makes one attempt at any time.
+/// The first claim uses these options, and only it suffers disturbances. The second claim makes one attempt, which can
+/// happen at any time.
 pub(crate) struct Scenario {
     pub(crate) name: &'static str,
     pub(crate) settings: Settings,
-    /// `None` for a single attempt.
+    /// How long the first claim waits, or `None` for a single attempt.
     pub(crate) wait: Option<Duration>,
     pub(crate) hold: HoldOptions,
     pub(crate) ticks: u32,

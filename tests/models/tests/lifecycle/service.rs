@@ -1,4 +1,4 @@
-//! A service for one lock that follows the backend contract.
+//! A model of a service that stores one lock, and follows the backend contract.
 use std::time::Duration;
 
 use lock_core::{BootTime, Capabilities, Order, OwnerId, TtlPer};
