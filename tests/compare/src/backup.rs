@@ -1,4 +1,4 @@
-//! A cold backup: a copy of the data directories, which is made and restored while the servers are down.
+//! A cold backup: a copy of the data directories. The servers are stopped while the copy is made or restored.
 use std::path::Path;
 use std::{fs, io};
 

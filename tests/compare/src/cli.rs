@@ -53,7 +53,7 @@ pub fn main() -> ExitCode {
 }
 
 fn until_interrupted(command: impl Future<Output = io::Result<ExitCode>>) -> io::Result<ExitCode> {
-    // The relays of concurrent runs need more than the usual 1,024 descriptors.
+    // The relays of concurrent trials or rounds need more file descriptors than the usual limit of 1,024.
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?;
     Runtime::new()?.block_on(async {
@@ -157,7 +157,7 @@ struct PlannedTrial {
     trial: Trial,
     /// The index of the report's cell that receives the result.
     cell: usize,
-    /// The trial's number within that cell, from 1.
+    /// The trial's number within that cell, counted from 1.
     number: u64,
 }
 
@@ -169,14 +169,16 @@ fn plan_trials(report: &mut Report, scenarios: &[Scenario], deployments: &[Deplo
             let cell = report.cells.len();
             report.cells.push(Cell::new(scenario.id, deployment.name));
             for number in 1..=report.trials {
-                // All deployments get the same seeds, regardless of what else is selected.
+                // The seed depends only on the run's seed and the trial's number, so every deployment gets the same
+                // seeds, no matter which scenarios and deployments are selected.
                 let seed = report.seed.wrapping_add(number);
                 let trial = Trial { scenario: *scenario, deployment: *deployment, seed, client };
                 trials.push(PlannedTrial { trial, cell, number });
             }
         }
     }
-    // Spread out the trials of each cell, so that those of a CPU-heavy deployment do not run concurrently.
+    // Run the first trial of every cell, then the second, and so on. Otherwise, all trials of a CPU-heavy deployment
+    // would run concurrently.
     trials.sort_by_key(|planned| planned.number);
     trials
 }
@@ -226,14 +228,14 @@ async fn explore_all(options: Explore) -> io::Result<ExitCode> {
 
     let seed = options.seed.unwrap_or_else(random_seed);
     println!("Exploring with seed {seed}.\n");
-    let explorations = stream::iter(&deployments).map(async |deployment| {
+    let pending = stream::iter(&deployments).map(async |deployment| {
         let subject = Subject { deployment: *deployment, profile: options.profile, seed };
         let exploration = explore(subject, options.duration, options.reduce_for, events).await;
         exploration.discoveries.iter().for_each(|discovery| println!("{}: {discovery}\n", deployment.name));
         exploration.errors.iter().for_each(|error| eprintln!("error: {}, {error}", deployment.name));
         exploration
     });
-    let mut explorations: Vec<_> = explorations.buffer_unordered(concurrency(options.jobs)).collect().await;
+    let mut explorations: Vec<_> = pending.buffer_unordered(concurrency(options.jobs)).collect().await;
     explorations.sort_by_key(|done| deployments.iter().position(|deployment| deployment.name == done.backend));
 
     let has_failed = explorations.iter().any(|exploration| exploration.has_bugs() || !exploration.errors.is_empty());
@@ -256,7 +258,8 @@ fn concurrency(jobs: Option<NonZeroUsize>) -> usize {
     }
 }
 
-/// Returns the `selected` deployments, or else all, without those whose server is not installed.
+/// Returns the `selected` deployments, or all deployments if none is selected. Skips each one whose server is not
+/// installed.
 fn installed(selected: Vec<Deployment>) -> Vec<Deployment> {
     let deployments = if selected.is_empty() { DEPLOYMENTS.to_vec() } else { selected };
     let mut installed = Vec::new();
@@ -281,7 +284,7 @@ fn progress_bar(trials: usize) -> ProgressBar {
 fn save_report(report: &Report, file: &Path) -> io::Result<()> {
     let cells = report.cells.iter().map(serde_json::to_string).collect::<Result<Vec<_>, _>>()?;
     // Without cells, the JSON ends in `"cells":[]}`. The cells are inserted between those brackets.
-    let head = serde_json::to_string(&Report { cells: Vec::new(), ..report.clone() })?;
-    let head = head.strip_suffix("]}").expect("the cells come last");
+    let json_without_cells = serde_json::to_string(&Report { cells: Vec::new(), ..report.clone() })?;
+    let head = json_without_cells.strip_suffix("]}").expect("the cells come last");
     fs::write(file, format!("{head}\n{}\n]}}\n", cells.join(",\n")))
 }

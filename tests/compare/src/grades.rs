@@ -126,7 +126,8 @@ impl Report {
         if let Some(timeline) = self.two_holders(deployment, faults) {
             return with_timeline(Grade::FenceHeld, timeline);
         }
-        // These also count as two holders: a paused client still acts as the holder after its lease has expired.
+        // A stale write or a lost update also counts as two holders: a paused client still acted as the holder after
+        // its lease had expired.
         if let Some(timeline) = self.violation(deployment, faults, &[Outcome::StaleWrite, Outcome::LostUpdate], &[]) {
             return with_timeline(Grade::FenceHeld, timeline);
         }
@@ -140,12 +141,12 @@ impl Report {
         }
     }
 
-    /// Returns the name of a timeline in which `faults` gave two clients a valid lease.
+    /// Returns the name of a timeline in which `faults` caused two clients to hold a valid lease concurrently.
     pub(crate) fn two_holders(&self, deployment: &str, faults: FaultGroup) -> Option<String> {
         self.violation(deployment, faults, &[Outcome::TwoHolders], &[Kind::TwoHolders])
     }
 
-    /// Returns the name of a timeline in which `faults` gave a bad token, or harmed a fenced resource.
+    /// Returns the name of a timeline in which `faults` caused a bad token, or a violation at a fenced resource.
     pub(crate) fn fencing_failure(&self, deployment: &str, faults: FaultGroup) -> Option<String> {
         self.violation(
             deployment,

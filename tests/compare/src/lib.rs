@@ -18,11 +18,13 @@
 //! # Adding a scenario or a deployment
 //!
 //! A scenario is a file in `src/scenarios` that lists its steps in order. Scenarios are independent of the backend: if
-//! a deployment does not support a fault, the scenario is [not applicable](TrialError::NotApplicable) to it. A
-//! deployment is a file in `src/deployments` that starts and stops the servers and injects faults into them. Add the
-//! new file to the list in that directory's `mod.rs`. A scenario also needs a column in `src/grades.rs`, and a
-//! deployment a name in `src/deployments/labels.rs`. `explore` then covers a new deployment too, with the faults that
-//! its [`Servers`] support. If the backend's assumption has a new clause, add that to `src/explore/hazard.rs`.
+//! a deployment does not support a fault, the scenario is [not applicable](TrialError::NotApplicable) to it. Add a new
+//! scenario to the list in `src/scenarios/mod.rs`, and assign it to a column in `src/grades.rs`.
+//!
+//! A deployment is a file in `src/deployments` that starts and stops the servers and injects faults into them. Add a
+//! new deployment to the list in `src/deployments/mod.rs`, and give it a label in `src/deployments/labels.rs`.
+//! `explore` then covers the deployment too, with the faults that its [`Servers`] support. If the backend's assumption
+//! has a new clause, add that clause to `src/explore/hazard.rs`.
 //!
 //! # Limitations
 //!
@@ -97,7 +99,7 @@ const TTL: Duration = Duration::from_secs(2);
 /// The maximum TTL of the Redlock backend in the fast profile.
 const REDLOCK_MAX_TTL: Duration = TTL;
 
-/// The maximum TTL of the Redlock backend, as a `redlock:` URL configures it.
+/// The maximum TTL that the Redlock backend has by default, when it is created from a `redlock:` URL.
 const DEFAULT_REDLOCK_MAX_TTL: Duration = Duration::from_secs(60);
 
 /// The TTL of a client that sets none.

@@ -7,10 +7,11 @@ use crate::report::{Cell, Report};
 use crate::scenarios::title;
 use crate::summary_rows::{COST_HEADINGS, STAR, STAR_MEANING};
 
-/// With more scenarios, the matrix has marks instead of words and times.
+/// If a run has more scenarios than this, the matrix shows short marks instead of words and times.
 const MAX_COLUMNS_OF_WORDS: usize = 4;
 
-/// With more scenarios, the matrix is split, so that it fits a page.
+/// If a run has more scenarios than this, the matrix is split into several tables, so that each fits the width of a
+/// page.
 const MAX_COLUMNS: usize = 11;
 
 const LINE_WIDTH: usize = 120;
@@ -114,7 +115,8 @@ impl fmt::Display for Report {
     }
 }
 
-/// Returns the first dotted number or MinIO release date in what a server prints as its version, or else all of it.
+/// Extracts the version from the `banner` that a server prints: MinIO's release date, or otherwise the first number
+/// that contains a dot. Returns the whole banner if it has neither.
 fn version_in(banner: &str) -> &str {
     if let Some((_, release)) = banner.split_once("RELEASE.")
         && let Some((date, _)) = release.split_once('T')
@@ -125,13 +127,13 @@ fn version_in(banner: &str) -> &str {
     numbers.find(|number| number.trim_matches('.').contains('.')).unwrap_or(banner)
 }
 
-/// Returns a wrapped list and an empty line.
+/// Returns `items` as a wrapped Markdown list, followed by an empty line.
 fn list(items: impl Iterator<Item = String>) -> String {
     let options = textwrap::Options::new(LINE_WIDTH).initial_indent("- ").subsequent_indent("  ");
     items.map(|item| textwrap::fill(&item, &options) + "\n").collect::<String>() + "\n"
 }
 
-/// Returns an aligned table and an empty line, or nothing if there are no rows.
+/// Returns an aligned Markdown table, followed by an empty line. Returns an empty string if there are no rows.
 fn table(headings: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
     let mut lines = vec![Vec::from_iter(headings.iter().copied().map(str::to_owned))];
     lines.extend(rows);

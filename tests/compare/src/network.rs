@@ -12,13 +12,13 @@ use crate::servers::server_name;
 use crate::trial_log::{Fault, TrialLog};
 use crate::tripwire::Tripwire;
 
-/// Longer than a client of a record store takes to read a lock and send its write.
+/// Long enough for a client of a record store to read a lock and then send the write that acquires it.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The network between one worker and the servers. A fault lasts until [`heal`](Self::heal) is called.
 ///
-/// On a record store, a fault that delays or loses the messages of an acquire starts with the write that grants the
-/// lock, and not with the read before it.
+/// A client of a record store acquires a lock with a read followed by a write. On such a backend, a fault that delays
+/// or loses the messages of an acquire lets the read pass, and starts with the write.
 #[derive(Debug)]
 pub struct Network {
     /// The name of this network in the log.
@@ -51,7 +51,7 @@ impl Network {
         }
     }
 
-    /// Sends new connections to other servers, like a host name that now belongs to another machine.
+    /// Resets all connections, and directs new ones to `servers`, as if a host name now belonged to another machine.
     pub(crate) fn redirect_to(&self, servers: &[SocketAddr]) {
         for (relay, server) in self.relays.iter().zip(servers) {
             relay.point_to(*server);
@@ -69,7 +69,7 @@ impl Network {
         self.block(|server| !servers.contains(&server))
     }
 
-    /// Blocks traffic to each server that `is_blocked`.
+    /// Blocks traffic to each server for whose index `is_blocked` returns true.
     pub(crate) fn block(&self, is_blocked: impl Fn(usize) -> bool) -> TrialResult {
         self.ensure_in_use()?;
         for (number, relay) in self.relays.iter().enumerate().filter(|(number, _)| is_blocked(*number)) {
@@ -122,14 +122,16 @@ impl Network {
         self.relays.iter().for_each(|relay| relay.heal());
     }
 
-    /// Waits until the fault of an acquire has started, and fails if the worker sends no write that starts it.
+    /// On a record store, waits until the worker sends the write that acquires the lock, which starts the armed fault.
+    /// Fails if the worker sends no such write. On other backends, returns immediately.
     pub(crate) async fn wait_for_fault(&self) -> TrialResult {
         let Some(tripwire) = &self.tripwire else { return Ok(()) };
         let missed = |_| std::io::Error::other("the worker sent no write that acquires the lock");
         Ok(timeout(WRITE_TIMEOUT, tripwire.tripped()).await.map_err(missed)?)
     }
 
-    /// Applies `change` immediately, or on a record store when the worker sends the write that grants the lock.
+    /// On a record store, applies `change` when the worker sends the write that grants the lock. On other backends,
+    /// applies it immediately.
     fn change_for_acquire(&self, state: &str, change: fn(&Relay)) -> TrialResult {
         let Some(tripwire) = &self.tripwire else { return self.change_all(state, change) };
         let relay = Arc::clone(&self.relays[0]);

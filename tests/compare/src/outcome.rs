@@ -17,7 +17,7 @@ pub(crate) enum Outcome {
     FencingFailed,
 }
 
-/// The other marks of a [cell](Cell::mark), and their meanings.
+/// The symbols in the [mark](Cell::mark) of a cell that do not stand for an outcome, each with its meaning.
 pub(crate) const NOTATION: [(&str, &str); 4] = [
     ("*", "in only some of the trials"),
     ("!", "a trial did not complete"),
@@ -25,7 +25,7 @@ pub(crate) const NOTATION: [(&str, &str); 4] = [
     ("–", "the fault cannot occur in this deployment"),
 ];
 
-/// Shorter times without a holder are not shown.
+/// The matrix shows how long a lock had no holder only if that time is at least this long.
 const MIN_OUTAGE_SHOWN: Duration = Duration::from_millis(500);
 
 impl Outcome {
@@ -115,7 +115,8 @@ impl Cell {
         worst_violation
     }
 
-    /// Returns how many trials had the cell's `worst` outcome. Without a violation, all of them did.
+    /// Returns how many trials had the cell's `worst` outcome. If that outcome is `NoViolation`, every completed trial
+    /// had it.
     fn trials_with(&self, worst: Outcome) -> u64 {
         let broken = self.broken.iter().filter(|broken| worst.is_shown_by(broken.rule));
         broken.map(|broken| broken.trials).max().unwrap_or(self.completed)
@@ -131,7 +132,8 @@ impl Cell {
         median(&self.outages_ms).filter(|outage| *outage >= MIN_OUTAGE_SHOWN)
     }
 
-    /// Returns the [mark](Outcome::mark) of its outcome, or the [`NOTATION`] for its absence.
+    /// Returns the [mark](Outcome::mark) of the cell's outcome. If the cell has no outcome, returns the symbol from
+    /// [`NOTATION`] that says why.
     pub(crate) fn mark(&self) -> String {
         if self.not_applicable.is_some() {
             return if self.is_untested() { "?" } else { "–" }.to_owned();

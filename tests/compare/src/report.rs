@@ -23,7 +23,7 @@ pub(crate) struct Report {
     pub(crate) profile: Profile,
     /// The servers' versions.
     pub(crate) servers: BTreeMap<String, String>,
-    /// The acquire and release cycles per second of each deployment, if they were measured.
+    /// The throughput of each deployment in acquire-release cycles per second, if it was measured.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) throughput: BTreeMap<String, u64>,
     /// The results of `explore`.
@@ -32,7 +32,7 @@ pub(crate) struct Report {
     /// The cells of another run, which had the default timing.
     #[serde(skip)]
     pub(crate) cells_at_defaults: Vec<Cell>,
-    /// By scenario and deployment, in the order of the matrix.
+    /// One cell for each combination of scenario and deployment, in the order of the matrix.
     pub(crate) cells: Vec<Cell>,
 }
 
@@ -60,6 +60,7 @@ pub(crate) struct Cell {
     /// The abridged log of the trial that broke the most rules.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) example: Vec<Line>,
+    /// How many rules the trial in `example` broke.
     #[serde(skip)]
     broken_in_example: usize,
 }
@@ -107,9 +108,10 @@ impl Cell {
         Self { scenario: scenario.to_owned(), backend: backend.to_owned(), ..Self::default() }
     }
 
-    /// Returns whether the scenario was left out although its fault can occur where this backend is really run.
+    /// Returns whether the scenario was skipped although its fault can occur in a production deployment of this
+    /// backend.
     pub(crate) fn is_untested(&self) -> bool {
-        // These have a network, clocks and failovers, so they can have every fault.
+        // In production, these services have a network, clocks and failovers, so every fault can occur.
         let has_every_fault = ["etcd", "kubernetes", "s3"].iter().any(|backend| self.backend.starts_with(backend));
         let is_reboot = self.backend == "file" && self.scenario == "S25";
         self.not_applicable.is_some() && (has_every_fault || is_reboot)
@@ -135,8 +137,8 @@ impl Cell {
 
         let broken = verdict.broken();
         if self.example.is_empty() || broken.len() > self.broken_in_example {
-            let longest = verdict.findings.iter().max_by_key(|finding| finding.duration);
-            self.example = abridged(lines, longest.map_or(&[], |finding| &finding.evidence));
+            let longest_finding = verdict.findings.iter().max_by_key(|finding| finding.duration);
+            self.example = abridged(lines, longest_finding.map_or(&[], |finding| &finding.evidence));
             self.broken_in_example = broken.len();
         }
 

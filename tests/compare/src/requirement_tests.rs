@@ -1,4 +1,5 @@
-//! Tests that `require` accepts no deployment for a fault that the published results show it failing.
+//! Tests `require` against the published results: if a deployment failed under a fault, it must not satisfy any
+//! requirement that covers that fault.
 use lock_config::LockConfig;
 use lock_core::ErrorKind;
 use serde_json::json;
@@ -10,8 +11,9 @@ use crate::{DEPLOYMENTS, Deployment, Rule, schemes};
 
 const RESTART_WITH_CLOCK_BEHIND: FaultGroup = FaultGroup { scenarios: &["S22"], hazards: &[], ..CLOCK_SKEW };
 
-/// The faults that each requirement covers, as docs/configuration.md defines it. There, `exclusion:failover`,
-/// `fencing:restart` and `fencing:clock-assisted` assume that the servers' clocks agree.
+/// The faults that each requirement covers, according to its definition in docs/configuration.md. By those definitions,
+/// `exclusion:failover`, `fencing:restart` and `fencing:clock-assisted` assume that the servers' clocks agree, so they
+/// do not cover clock skew.
 const REQUIREMENTS: &[(&str, &[FaultGroup])] = &[
     ("exclusion:restart", &[RESTART]),
     ("exclusion:failover", &[FAILOVER, PAUSED_LEADER]),
@@ -32,10 +34,11 @@ async fn contradictions(report: &Report) -> Vec<String> {
         if report.has_bugs(deployment.name) {
             found.push(format!("{} broke a guarantee inside its assumptions", deployment.name));
         }
-        for (requirement, covered) in REQUIREMENTS {
+        for (requirement, fault_groups) in REQUIREMENTS {
             let find_violation =
                 if requirement.starts_with("exclusion:") { Report::two_holders } else { Report::fencing_failure };
-            let mut covered = covered.iter().filter(|faults| !is_documented_exception(deployment, requirement, faults));
+            let mut covered =
+                fault_groups.iter().filter(|faults| !is_documented_exception(deployment, requirement, faults));
             if let Some(timeline) = covered.find_map(|faults| find_violation(report, deployment.name, *faults))
                 && is_accepted(deployment, requirement).await
             {

@@ -29,12 +29,14 @@ pub trait Servers: Debug + Send + Sync {
         (0..self.all().len()).map(|server| self.client_address(server)).collect()
     }
 
-    /// Returns where clients reach a server, which can be a proxy that is part of the deployment.
+    /// Returns the address at which clients reach a server. It may be the address of a proxy that is part of the
+    /// deployment.
     fn client_address(&self, server: usize) -> SocketAddr {
         self.all()[server].address()
     }
 
-    /// Returns whether the backend is a record store, which reads a lock before the write that acquires it.
+    /// Returns whether the backend is a record store. A client of a record store first reads a lock, and then acquires
+    /// it with a write.
     fn is_record_store(&self) -> bool {
         false
     }
@@ -44,10 +46,10 @@ pub trait Servers: Debug + Send + Sync {
         self.addresses().len()
     }
 
-    /// Returns a TTL that outlasts the recovery from a crash or a failover, if the usual one does not.
+    /// Returns a TTL that outlasts the recovery from a crash or a failover, or `None` if the usual TTL is long enough.
     ///
-    /// Those scenarios then use it. Otherwise a lost lock would go unnoticed, because the holder's lease would end
-    /// before the next grant.
+    /// The scenarios that need such a recovery use this TTL. With a shorter one, the holder's lease would expire before
+    /// the next grant, so the trial would not reveal that the service had lost the lock.
     fn recovery_ttl(&self) -> Option<Duration> {
         None
     }
@@ -62,7 +64,7 @@ pub trait Servers: Debug + Send + Sync {
         self.all().len()
     }
 
-    /// Returns whether a primary needs every replica that could replace it to confirm each grant and extension.
+    /// Returns whether each grant and extension must be confirmed by every replica that could replace the primary.
     fn waits_for_all_replicas(&self) -> bool {
         false
     }
@@ -106,14 +108,14 @@ pub trait Servers: Debug + Send + Sync {
         Err(TrialError::NotApplicable("its servers do not replicate"))
     }
 
-    /// Makes a server that has restarted a primary again, if it does not store its role.
+    /// Makes a restarted server a primary again. Only servers that do not persist their role need this.
     async fn restore_primary(&self, server: usize) -> TrialResult {
         let _ = server;
         Ok(())
     }
 
-    /// Moves the slots of one shard's locks to the next shard, and leaves them migrating for `time`. After an error, no
-    /// slot has changed.
+    /// Moves the slots that hold one shard's locks to the next shard. The slots stay in the migrating state for `time`.
+    /// If this returns an error, no slot has changed.
     async fn migrate_slots(&self, time: Duration) -> TrialResult {
         let _ = time;
         Err(TrialError::NotApplicable("it has no slots"))
@@ -148,7 +150,8 @@ pub trait Servers: Debug + Send + Sync {
         Ok(wait_for_leader(self.all(), &probe).await)
     }
 
-    /// Returns the server that an election replaces if it is unresponsive, or `None` if there are no elections.
+    /// Returns the index of the server that an election would replace if that server became unresponsive, or `None` if
+    /// there are no elections.
     async fn elected_leader(&self) -> TrialResult<Option<usize>> {
         if self.replaces_leader() { self.leader().await.map(Some) } else { Ok(None) }
     }
@@ -160,7 +163,7 @@ pub trait Servers: Debug + Send + Sync {
         Ok((0..=servers / 2).map(|offset| (leader + offset) % servers).collect())
     }
 
-    /// Makes the servers write the data to disk that they keep only in memory.
+    /// Makes the servers write their in-memory data to disk.
     async fn save(&self) -> TrialResult {
         Ok(())
     }
@@ -203,7 +206,8 @@ pub(crate) async fn wait_for_leader(servers: &[Server], probe: &Probe) -> usize 
     }
 }
 
-/// Returns the name of the server at this index in logs and reports, which count from 1.
+/// Returns the name that logs and reports use for the server at this index. Names count from 1, whereas indexes count
+/// from 0.
 pub(crate) fn server_name(server: usize) -> String {
     format!("server {}", server + 1)
 }

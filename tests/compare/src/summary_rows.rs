@@ -17,7 +17,7 @@ pub(crate) const STAR: &str = "★";
 pub(crate) const STAR_MEANING: &str =
     "guarantees one holder across a failover and a clock jump, and survived both and clock skew";
 
-/// The scenarios that measure the first two costs.
+/// The IDs of the scenarios that measure the columns "holder crash" and "server crash".
 const HOLDER_CRASH: &str = "S4";
 const SERVER_CRASH: &str = "S14";
 
@@ -40,7 +40,7 @@ pub(crate) struct Row<'a> {
 }
 
 impl Report {
-    /// Returns the rows, or none if the run left out a required scenario.
+    /// Returns the rows of the summary. The list is empty if the run left out a required scenario.
     pub(crate) fn summary(&self) -> Vec<Row<'_>> {
         let scenarios = self.scenarios();
         let mut required = SCENARIOS.iter().filter(|scenario| !OPTIONAL_SCENARIOS.contains(&scenario.id));
@@ -63,12 +63,13 @@ impl Report {
                 && label.is_some_and(declares_safe_failover)
                 && !self.has_bugs(name),
             assessments: FAULT_GROUPS.map(|faults| self.assess(name, faults)),
-            costs: [self.wait(HOLDER_CRASH, name), self.wait(SERVER_CRASH, name), throughput],
+            costs: [self.format_wait(HOLDER_CRASH, name), self.format_wait(SERVER_CRASH, name), throughput],
         }
     }
 
-    /// Returns the time until the next grant in a scenario: in seconds with the default timing, and otherwise in TTLs.
-    fn wait(&self, scenario: &str, deployment: &str) -> String {
+    /// Formats the median time until the next grant in a scenario. The unit is seconds if the scenario was run with the
+    /// default timing, and TTLs otherwise.
+    fn format_wait(&self, scenario: &str, deployment: &str) -> String {
         let at_defaults = if self.profile == Profile::Defaults { &self.cells } else { &self.cells_at_defaults };
         let median_wait = |cells: &[Cell]| {
             let cell = cells.iter().find(|cell| cell.scenario == scenario && cell.backend == deployment)?;
@@ -124,7 +125,8 @@ fn declares_safe_failover(label: Label) -> bool {
     schemes().builder(label.url).is_ok_and(|client| client.capabilities().is_failover_safe)
 }
 
-/// Returns the URL options, the client's option and the servers' settings of a deployment.
+/// Describes what a user has to configure for a deployment: the URL options, the takeover delay and the servers'
+/// settings.
 fn settings(name: &str, label: Label) -> String {
     let mut parts = Vec::new();
     if let Some(query_start) = label.url.find('?') {
@@ -196,8 +198,8 @@ mod tests {
             vec![cell]
         };
         let mut report = Report { ttl_ms: 2000, cells: waited(1400.0), ..Report::default() };
-        assert_eq!(report.wait("S4", "redis"), "0.7 TTL");
+        assert_eq!(report.format_wait("S4", "redis"), "0.7 TTL");
         report.cells_at_defaults = waited(29_300.0);
-        assert_eq!(report.wait("S4", "redis"), "29 s");
+        assert_eq!(report.format_wait("S4", "redis"), "29 s");
     }
 }

@@ -43,7 +43,8 @@ pub struct Testbed {
 }
 
 impl Testbed {
-    /// Completes `parameters` with what depends on the backend, and logs it.
+    /// Starts the protected resource and the observer. Also sets `parameters.longest_life_ms` from the backend's
+    /// capabilities, and logs `parameters`.
     pub(crate) async fn new(
         servers: Box<dyn Servers>,
         mut parameters: TrialParameters,
@@ -58,16 +59,18 @@ impl Testbed {
             .map(|number| format!("account/{number}").parse().expect("the lock name is valid"))
             .collect();
         let observer = Network::new("the observer's network".to_owned(), &servers.addresses(), &log).await?;
-        let locks = client(&(servers.url(&observer.addresses()) + &url_suffix)).map_err(std::io::Error::other)?;
+        let observer_client =
+            client(&(servers.url(&observer.addresses()) + &url_suffix)).map_err(std::io::Error::other)?;
         let rng = Mutex::new(Rng::with_seed(parameters.seed));
 
-        // A successor keeps its grant during a takeover delay, before it reports it.
-        let delay = locks.capabilities().takeover_delay().unwrap_or_default();
+        // Add the takeover delay to the longest life of a lock. During that delay, the service has already granted the
+        // lock to the next holder, which has not reported the grant yet.
+        let delay = observer_client.capabilities().takeover_delay().unwrap_or_default();
         parameters.longest_life_ms =
-            (locks.capabilities().longest_life(ttl) + delay).as_millis().try_into().unwrap_or(u64::MAX);
+            (observer_client.capabilities().longest_life(ttl) + delay).as_millis().try_into().unwrap_or(u64::MAX);
         log.record(Line::Trial(parameters));
 
-        let observing = tokio::spawn(observe(locks, names[0].clone(), log.clone())).abort_handle();
+        let observing = tokio::spawn(observe(observer_client, names[0].clone(), log.clone())).abort_handle();
         Ok(Self { servers, names, ttl, url_suffix, log, rng, resource, workers: Mutex::default(), observer, observing })
     }
 
@@ -98,14 +101,14 @@ impl Testbed {
         Ok(worker)
     }
 
-    /// Sets how many seconds the workers that use `clock` are ahead of the real time.
+    /// Sets how many seconds `clock` is ahead of the real time. This affects every worker that uses `clock`.
     pub(crate) fn set_worker_clock(&self, clock: &WallClocks, seconds: i64) -> TrialResult {
         clock.set_offset(0, seconds)?;
         self.log.fault("the clock of a client's host", clock_state(seconds));
         Ok(())
     }
 
-    /// Returns the latest time that `worker` has held the first lock, as far as it has been logged.
+    /// Returns the most recent hold of the first lock by `worker`, according to the log so far.
     pub(crate) fn last_hold(&self, worker: &Worker) -> Option<Hold> {
         let history = history(&self.log.lines());
         let holds = history.holds_by_lock().remove(&self.names[0])?;
@@ -181,7 +184,8 @@ impl Testbed {
         if !self.servers.replaces_leader() {
             self.restart_servers(&[leader]).await?;
         } else if !self.servers.is_consensus_group() {
-            // `fail_over` restarts the old primary afterwards, because the new primary may need a replica.
+            // The leader is already dead, so `fail_over` only waits for its replacement. It then restarts the old
+            // primary, because the new primary may need it as a replica.
             self.servers.fail_over().await?;
             self.log.fault(server_name(leader), Fault::WORKS);
         }
@@ -227,7 +231,8 @@ impl Testbed {
 
     /// Stops replication if it is asynchronous. Otherwise, does nothing.
     pub async fn stop_replication(&self) -> TrialResult {
-        if self.servers.stop_replication().await? {
+        let is_stopped = self.servers.stop_replication().await?;
+        if is_stopped {
             self.log.fault("replication", "stalls");
         }
         Ok(())
@@ -257,8 +262,10 @@ impl Testbed {
         Ok(())
     }
 
-    /// Partitions `holder` from the servers, if there are any. Otherwise it might be notified of a lost lock just
-    /// before the next grant, which would hide that two clients can hold it.
+    /// Partitions `holder` from the servers. Does nothing if the deployment has no servers.
+    ///
+    /// Without the partition, the holder might be notified of a lost lock just before the next grant, which would hide
+    /// that two clients can hold the lock concurrently.
     pub fn partition_during_recovery(&self, holder: &Worker) -> TrialResult {
         if self.servers.all().is_empty() { Ok(()) } else { holder.network().partition() }
     }
@@ -268,7 +275,7 @@ impl Testbed {
         let workers = std::mem::take(&mut *lock(&self.workers));
         let closing = workers.iter().map(|worker| async {
             worker.network().heal();
-            // This fails if the worker was killed or the servers are down.
+            // Ignore the result, because closing fails if the worker was killed or the servers are down.
             let _ = timeout(CLOSE_TIMEOUT, worker.run(WorkerCommand::Close)).await;
         });
         join_all(closing).await;
@@ -292,9 +299,9 @@ fn clock_state(offset_seconds: i64) -> String {
 }
 
 /// Polls the service for the holder of the lock, and logs each response.
-async fn observe(locks: LockClient, name: LockName, log: TrialLog) {
+async fn observe(client: LockClient, name: LockName, log: TrialLog) {
     let clock = Clock::system();
-    let lock = locks.lock(name.as_str());
+    let lock = client.lock(name.as_str());
     loop {
         let sent = clock.now();
         if let Ok(holder) = lock.inspect().await {

@@ -15,7 +15,7 @@ const WARM_UP: Duration = Duration::from_secs(3);
 
 const SAMPLE: Duration = Duration::from_secs(1);
 
-/// Returns the acquire and release cycles per second of one client, as the median of three samples.
+/// Returns how many acquire-release cycles one client completes per second, as the median of three samples.
 pub(crate) async fn measure(deployment: &Deployment) -> TrialResult<u64> {
     let servers = (deployment.start)().await?;
     let client = client(&(servers.direct_url() + &deployment.url_suffix(TTL))).map_err(std::io::Error::other)?;

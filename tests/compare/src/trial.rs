@@ -12,7 +12,7 @@ use crate::testbed::Testbed;
 use crate::trial_log::{Line, TrialParameters};
 use crate::{DEFAULT_TTL, Deployment, Scenario, TTL, Verdict, schemes};
 
-/// Longer than any scenario takes, unless it is stuck.
+/// Long enough for any scenario to complete, unless it is stuck.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(400);
 
 /// One run of a scenario against a deployment.
@@ -69,9 +69,9 @@ impl Trial {
     /// Returns the TTL for the fast profile. In some scenarios, a lease has to outlast the recovery of the servers.
     fn ttl(&self, servers: &dyn Servers) -> TrialResult<Duration> {
         Ok(match self.scenario.id {
-            // The partitioned holder, which has many locks.
+            // In this scenario, the partitioned holder has many locks to extend.
             "S5" if servers.is_record_store() => servers.failover_ttl(),
-            // The leader is replaced, or restarts with its clock set back.
+            // In these scenarios, the leader is replaced, or restarts with its clock set back.
             "S10" | "S11" | "S13" | "S20" | "S22" => servers.failover_ttl(),
             // These scenarios fail if the holder's lease expires before the servers have recovered.
             "S9" | "S21" | "S24" | "S25" => {

@@ -156,12 +156,13 @@ pub(crate) fn history(lines: &[Line]) -> History {
     }))
 }
 
-/// Returns the worker that made the acquisition `op`. The worker's number is the upper half of that ID.
+/// Returns the number of the worker that made the acquisition `op`. That number is stored in the upper 32 bits of `op`.
 pub(crate) fn worker_of(op: u64) -> u32 {
     (op >> u32::BITS) as u32
 }
 
-/// Shortens a log for a timeline, which shows only one lock: that of the `evidence`, or else the first.
+/// Shortens a log for a timeline, by removing redundant probes and the lines of all locks but one. The lock that
+/// remains is the one that `evidence` refers to. Without evidence, it is the first lock in the log.
 pub(crate) fn abridged(mut lines: Vec<Line>, evidence: &[Line]) -> Vec<Line> {
     let name = evidence.iter().chain(&lines).find_map(Line::lock).cloned();
     lines.retain(|line| line.lock().is_none_or(|lock| Some(lock) == name.as_ref()));

@@ -1,6 +1,7 @@
 //! A proxy that starts a fault when a client of a record store sends the write that acquires a lock.
 //!
-//! Such a client first reads the lock. A fault that starts earlier would hit only that read, which has no effect.
+//! Such a client reads the lock before it writes. A fault that started any earlier would hit only the read, and a read
+//! changes nothing on the server.
 use std::net::SocketAddr;
 use std::{fmt, io};
 
@@ -9,8 +10,11 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// Only a record with a holder or a waiter has the field `owner`. Kubernetes escapes its closing quote, and MySQL
-/// receives it in hexadecimal.
+/// The byte patterns that identify a write that acquires a lock. Both match the name of the field `owner`, which a
+/// record has only if it has a holder or a waiter.
+///
+/// The first pattern omits the closing quote, because that quote is escaped in requests to Kubernetes. The second is
+/// the same text in hexadecimal, as MySQL receives it.
 const OWNER_FIELD: [&[u8]; 2] = [b"\"owner", b"226f776e6572"];
 
 /// Holds the function that starts the fault, while the tripwire is armed.
@@ -36,12 +40,12 @@ impl Tripwire {
         self.address
     }
 
-    /// Calls `fault` before the next granting write is forwarded.
+    /// Arms the tripwire: `fault` will be called just before the next write that acquires a lock is forwarded.
     pub(crate) fn arm(&self, fault: impl FnOnce() + Send + Sync + 'static) {
         self.trigger.send_replace(Some(Box::new(fault)));
     }
 
-    /// Waits until no fault is armed.
+    /// Waits until the armed fault has started. Returns immediately if no fault is armed.
     pub(crate) async fn tripped(&self) {
         self.trigger.subscribe().wait_for(Option::is_none).await.expect("self has the sender");
     }
@@ -73,7 +77,7 @@ async fn forward(mut client: TcpStream, server: SocketAddr, trigger: Trigger) ->
     let (mut from_client, mut to_client) = client.split();
     let (mut from_server, mut to_server) = server.split();
     let requests = async {
-        // The clients send a record in one piece.
+        // A client sends a record in one piece, so the field `owner` is never split across two reads.
         let mut buffer = vec![0; 1 << 16];
         loop {
             let length = from_client.read(&mut buffer).await?;

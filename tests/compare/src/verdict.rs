@@ -35,7 +35,8 @@ impl Verdict {
         let holds = history.holds_by_lock();
 
         let mut findings = Vec::new();
-        // A lock that the observer sees is not always a grant: Redlock's servers may keep one that the client rejects.
+        // Ignore the observer's probes in this check, because a lock that the observer sees is not always a grant:
+        // Redlock's servers may store a lock whose grant the client has rejected.
         findings.extend(without_probes(&history).violations().into_iter().map(to_finding));
         findings.extend(history.ghosts(&limits).into_iter().map(to_finding));
         findings.extend(fencing::findings(lines, &holds));
@@ -92,7 +93,8 @@ pub(crate) mod tests {
         "a".parse().unwrap()
     }
 
-    /// Returns the only acquisition of a process, from the times of its request, its grant and its deadline.
+    /// Returns the log lines of an acquisition, given the times in milliseconds of its request, its grant and its
+    /// deadline. Each process makes only one acquisition.
     fn hold(process: u64, [requested, granted, until]: [u64; 3]) -> Vec<Line> {
         let token = FencingToken::new(process).unwrap();
         let event = |millis, what| Line::from(Event::new(at(millis), process << 32, name(), what));

@@ -24,7 +24,8 @@ fn version(program: Program) -> Option<String> {
 }
 
 fn version_command(program: Program, path: &Path) -> Command {
-    // ZooKeeper's start script knows only the installed version.
+    // ZooKeeper's start script reports only the installed version. If the tests use other JARs, read the version from
+    // those.
     if program == ZOOKEEPER
         && let Ok(jars) = std::env::var("LOCK_TEST_ZOOKEEPER_JARS")
     {

@@ -22,7 +22,7 @@ use crate::error::{TrialError, TrialResult};
 use crate::network::Network;
 use crate::trial_log::{Fault, TrialLog};
 
-/// Longer than any command takes, even with the default TTL and a takeover delay.
+/// Long enough for any command to complete, even with the default TTL and a takeover delay.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// A child process that acquires locks and accesses the protected resource.
@@ -52,7 +52,7 @@ pub struct Pending {
     is_done: bool,
 }
 
-/// The process of the protected resource, which is killed when this is dropped.
+/// The process of the protected resource. Dropping this value kills the process.
 #[derive(Debug)]
 pub(crate) struct ResourceProcess {
     _child: Child,
@@ -168,7 +168,7 @@ impl Worker {
         self.run(WorkerCommand::Read).await
     }
 
-    /// Writes the value that was read plus one, without checking that the lock is still held.
+    /// Sets the counter to one more than the value that was read, without checking that the lock is still held.
     pub async fn write(&self) -> TrialResult {
         self.run(WorkerCommand::Write).await
     }

@@ -24,7 +24,7 @@ fn lock_key(name: &LockName) -> String {
     format!("lock:{name}")
 }
 
-/// Returns the keys of a lock and of its counter.
+/// Returns the key of a lock, followed by the key of its token counter.
 fn keys(name: &LockName) -> [String; 2] {
     [lock_key(name), format!("counter:{name}")]
 }
@@ -44,6 +44,7 @@ impl Backend for CounterBackend {
              return {0, redis.call('PTTL', KEYS[1])}",
         );
         let owner = claim.owner.to_string();
+        // The script returns the new token after a grant, and otherwise the holder's remaining TTL in milliseconds.
         let (is_ours, token_or_ttl): (bool, i64) =
             self.server.run(script.key(&keys(&claim.name)).arg(owner).arg(millis(claim.ttl))).await?;
         let token_or_ttl = u64::try_from(token_or_ttl).unwrap_or_default();

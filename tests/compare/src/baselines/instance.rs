@@ -27,10 +27,11 @@ impl Instance {
     pub(super) async fn run<T: FromRedisValue>(&self, script: &ScriptInvocation<'_>) -> Result<T> {
         let mut connection = self.connect().await?;
         let response = script.invoke_async(&mut connection).await;
+        // After an error, discard the shared connection, so that the next request opens a new one.
         if response.is_err()
-            && let Ok(mut connection) = self.connection.try_lock()
+            && let Ok(mut slot) = self.connection.try_lock()
         {
-            *connection = None;
+            *slot = None;
         }
         response.map_err(unavailable)
     }

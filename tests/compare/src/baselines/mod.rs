@@ -1,5 +1,5 @@
-//! The baselines that the backends are compared with: two common locks on Redis, and the crate rslock. They run on the
-//! same core, so that only the protocol differs.
+//! The baselines that fencelock's backends are compared with: two common Redis locking patterns, and the crate rslock.
+//! Each baseline is a lock-core backend too, so that only the protocol differs.
 use std::time::Duration;
 
 use lock_config::Schemes;
@@ -53,7 +53,7 @@ fn instances(url: &LockUrl) -> Result<Vec<Instance>> {
     server_urls(url)?.iter().map(|url| Instance::new(url)).collect()
 }
 
-/// Returns a Redis URL for each server in `url`, of which there is at least one.
+/// Returns a Redis URL for each server in `url`. Fails if `url` names no server.
 fn server_urls(url: &LockUrl) -> Result<Vec<String>> {
     let mut settings = url.settings();
     let hosts = settings.hosts();

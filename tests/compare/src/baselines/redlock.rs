@@ -9,8 +9,8 @@ use redis::{Script, ScriptInvocation};
 
 use crate::baselines::instance::{Instance, delete_own, extend_own, millis};
 
-/// Redlock as it was published: the same random value on a majority of servers. It has no tokens, so the time serves as
-/// one.
+/// Redlock as it was published: a client holds the lock if it has stored the same random value on a majority of the
+/// servers. The algorithm has no fencing tokens, so this baseline uses the client's wall-clock time as the token.
 #[derive(Debug)]
 pub(super) struct ClassicRedlock {
     servers: Vec<Instance>,
@@ -43,7 +43,7 @@ fn subtract_drift(ttl: Duration) -> Duration {
     ttl.saturating_sub(ttl / 100 + Duration::from_millis(2))
 }
 
-/// Returns the client's time in microseconds.
+/// Returns a fencing token whose value is the client's wall-clock time in microseconds.
 pub(super) fn timestamp_token() -> Result<FencingToken> {
     let now = Clock::wall().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     FencingToken::new(u64::try_from(now.as_micros()).unwrap_or(u64::MAX))
@@ -70,9 +70,10 @@ impl Backend for ClassicRedlock {
         match self.majority_agrees(script.key(&key).arg(&owner).arg(millis(claim.ttl))).await {
             Ok(true) => Ok(Attempt::Granted(Grant::new(timestamp_token()?, subtract_drift(claim.ttl)))),
             // Without a majority, release the lock on the servers that granted it.
-            refused => {
+            refused_or_failed => {
                 let _ = self.majority_agrees(delete_own().key(&key).arg(&owner)).await;
-                refused.map(|_| Attempt::Contended(Contention::new()))
+                refused_or_failed?;
+                Ok(Attempt::Contended(Contention::new()))
             }
         }
     }

@@ -11,11 +11,13 @@ use rslock::{Lock, LockManager};
 
 use super::redlock::timestamp_token;
 
-/// An extension that misses a majority deletes the lock and then retries, while the holder's lease is still valid.
+/// The clause about extensions is needed because rslock deletes the lock when an extension does not reach a majority,
+/// and only then retries. Meanwhile, the holder's lease is still valid.
 const ASSUMPTION: &str = "the servers keep their data (no restart, flush or eviction), no server's clock is set \
                           forward, every server responds to each extension, and the clients' clocks agree";
 
-/// The crate rslock with its default settings. It has no fencing tokens, so the time serves as one.
+/// The crate rslock with its default settings. It has no fencing tokens, so this baseline uses the client's wall-clock
+/// time as the token.
 #[derive(Debug)]
 pub(super) struct Rslock {
     manager: LockManager,
@@ -32,10 +34,10 @@ fn key(claim: &Claim) -> (LockName, OwnerId) {
     (claim.name.clone(), claim.owner)
 }
 
-/// Returns the duration of the lease from the time of the `request`, as lock-core expects. rslock counts it from the
-/// response.
-fn lease(granted: &Lock, request: BootTime) -> Duration {
-    Clock::system().now().since(request) + Duration::from_millis(granted.validity_time as u64)
+/// Returns the duration of the lease, measured from `requested_at` as lock-core expects. rslock measures it from the
+/// response instead, so the time that the request took is added.
+fn lease(granted: &Lock, requested_at: BootTime) -> Duration {
+    Clock::system().now().since(requested_at) + Duration::from_millis(granted.validity_time as u64)
 }
 
 #[async_trait]
@@ -45,22 +47,22 @@ impl Backend for Rslock {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        let request = Clock::system().now();
+        let requested_at = Clock::system().now();
         // rslock's errors do not distinguish a held lock from servers that are down.
         let Ok(granted) = self.manager.lock(claim.name.as_str(), claim.ttl).await else {
             return Ok(Attempt::Contended(Contention::new()));
         };
-        let grant = Grant::new(timestamp_token()?, lease(&granted, request));
+        let grant = Grant::new(timestamp_token()?, lease(&granted, requested_at));
         lock(&self.held).insert(key(claim), Arc::new(granted));
         Ok(Attempt::Granted(grant))
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        let request = Clock::system().now();
+        let requested_at = Clock::system().now();
         let Some(held) = lock(&self.held).get(&key(claim)).cloned() else { return Ok(Extension::Lost) };
         Ok(match self.manager.extend(&held, claim.ttl).await {
-            Ok(extended) => Extension::extended(lease(&extended, request)),
-            // After any error but a timeout, rslock has deleted the lock on every server.
+            Ok(extended) => Extension::extended(lease(&extended, requested_at)),
+            // Any error other than a timeout means that rslock has deleted the lock on every server.
             Err(_) => Extension::Lost,
         })
     }

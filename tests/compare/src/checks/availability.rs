@@ -40,6 +40,7 @@ fn held_or_paused(history: &History, holds: &[Hold], waiter: u32) -> Vec<Span> {
         match event.became {
             Became::Stopped => spans.push(Span::new(event.at, NEVER)),
             Became::Running => {
+                // End the pause that is in progress.
                 for pause in spans.iter_mut().filter(|span| span.end == NEVER) {
                     pause.end = event.at;
                 }

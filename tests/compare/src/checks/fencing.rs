@@ -57,18 +57,20 @@ fn check_effect(effect: &Effect, earlier: &[&Effect], holds: &[Hold]) -> Vec<Fin
     findings
 }
 
-/// Returns the first access by a later holder that makes `write` stale. A read counts only if reads are fenced.
+/// Returns the first of the `earlier` accesses whose client was granted the lock after the client that sent `write`.
+/// Such an access makes `write` stale. A read counts only if the counter checks tokens on reads.
 fn access_by_later_holder<'a>(write: &Effect, earlier: &[&'a Effect], holds: &[Hold]) -> Option<&'a Effect> {
     let writer_rank = rank(holds, write.op)?;
-    let counts = |effect: &Effect| match effect.deed {
+    let is_relevant = |effect: &Effect| match effect.deed {
         Access::Written(_) | Access::WriteRefused => true,
         Access::Read(_) | Access::ReadRefused => write.fence == Fence::ReadsAndWrites,
     };
     let is_by_later_holder = |effect: &Effect| rank(holds, effect.op).is_some_and(|other| other > writer_rank);
-    earlier.iter().find(|effect| counts(effect) && is_by_later_holder(effect)).copied()
+    earlier.iter().find(|effect| is_relevant(effect) && is_by_later_holder(effect)).copied()
 }
 
-/// Returns the first write under another acquisition since the author of `write` last accessed the counter.
+/// Returns the first write that the client that sent `write` has not seen, that is, a write made under another
+/// acquisition after that client last accessed the counter.
 fn first_unseen_write<'a>(write: &Effect, earlier: &[&'a Effect]) -> Option<&'a Effect> {
     let unseen = match earlier.iter().rposition(|effect| effect.op == write.op) {
         Some(last_own_access) => &earlier[last_own_access + 1..],
@@ -77,13 +79,14 @@ fn first_unseen_write<'a>(write: &Effect, earlier: &[&'a Effect]) -> Option<&'a 
     unseen.iter().find(|effect| matches!(effect.deed, Access::Written(_))).copied()
 }
 
-/// Returns whether the client held the lock at the time of `effect`, and the lock had not been granted again since.
+/// Returns whether the client that caused `effect` held the lock at that time, and its grant was still the latest one.
 fn is_by_current_holder(effect: &Effect, holds: &[Hold]) -> bool {
     let last = holds.iter().rfind(|hold| hold.granted <= effect.at);
     last.is_some_and(|hold| hold.op == effect.op && effect.at < hold.end)
 }
 
-/// Returns the position of a grant in the order in which the clients reported them.
+/// Returns the position of the acquisition `op` among `holds`, which are in the order in which the clients reported
+/// their grants.
 fn rank(holds: &[Hold], op: u64) -> Option<usize> {
     holds.iter().position(|hold| hold.op == op)
 }

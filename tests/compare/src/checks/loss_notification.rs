@@ -29,9 +29,10 @@ pub(crate) fn check(history: &History, holds_by_lock: &HashMap<&LockName, Vec<Ho
         let lost = &holds[index];
         let Some(next) = holds.get(index + 1) else { continue };
 
-        // A paused process cannot be notified. Its deadline counts instead, since it would have known by then.
+        // A paused process cannot be notified. Use the deadline of its lease instead: without the pause, the process
+        // would have detected the loss by that deadline.
         let notified = if was_paused(history, loss.process(), lost.granted, loss.at) { lost.end } else { loss.at };
-        // `since` saturates, so at least one of these two is zero.
+        // `since` never returns a negative duration, so at least one of `early_by` and `late_by` is zero.
         let early_by = next.granted.since(notified);
         let late_by = notified.since(next.granted);
         notices_ms.push(millis(early_by) - millis(late_by));

@@ -33,7 +33,8 @@ pub fn run_if_child_process(client: impl Fn(&str) -> Result<LockClient>) -> Opti
 }
 
 fn run_role(role_json: &str, create_client: impl Fn(&str) -> Result<LockClient>) -> io::Result<()> {
-    // Standard input also ends when the parent is killed, but a paused process would not notice that.
+    // Have the kernel kill this process when its parent dies. The parent's death also closes standard input, but a
+    // paused process would not notice that.
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let runtime = Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {

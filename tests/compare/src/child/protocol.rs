@@ -1,5 +1,5 @@
-//! What the parent process and its children send each other, as JSON. They run the same executable, so the format has
-//! no versions.
+//! The JSON messages between the parent process and its children. Parent and children run the same executable, so the
+//! format needs no version.
 use std::io::Write;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub enum WorkerCommand {
     AskFor(LockName, Duration),
     /// Read the counters protected by the locks that the worker has acquired, even if it has since lost them.
     Read,
-    /// Write each value that was read plus one, without checking that the lock is still held.
+    /// Set each counter to one more than the value that was read, without checking that the lock is still held.
     Write,
     /// Release all locks.
     Release,

@@ -1,4 +1,5 @@
-//! The protected resource: a separate process with a counter for each lock and fencing mode. It has no faults.
+//! The protected resource: a separate process with one counter for each combination of lock and fencing mode. No fault
+//! is ever injected into this process.
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
@@ -56,7 +57,7 @@ async fn serve_client(mut client: BufReader<TcpStream>, counters: Arc<Mutex<Coun
         let access = counter.apply(&request);
         let Request { name, fence, op, .. } = request;
         let effect = Effect { at: Clock::system().now(), name, fence, op, deed: access };
-        // Log before unlocking, so that the log has the accesses in their true order.
+        // Log while `counters` is still locked, so that the log lists the accesses in the order in which they happened.
         send_to_parent(&Message::Log(Line::Effect(effect)));
         drop(counters);
 
@@ -101,7 +102,8 @@ impl ResourceClient {
         Ok(Self { stream: Mutex::new(BufReader::new(stream)) })
     }
 
-    /// Accesses the counter of the guard's lock that has the mode `fence`. `op` identifies the acquisition in the log.
+    /// Applies `operation` to the counter that belongs to the guard's lock and to the fencing mode `fence`. `op`
+    /// identifies the acquisition in the log.
     pub(super) async fn request(
         &self,
         guard: &LockGuard,

@@ -61,8 +61,8 @@ impl ScriptedWorker {
     async fn run(&self, command: WorkerCommand) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         match command {
             WorkerCommand::WarmUp => {
-                let own = format!("warm-up/{}", std::process::id());
-                self.client.lock(own).ttl(self.ttl).acquire().await?.release().await?;
+                let private_name = format!("warm-up/{}", std::process::id());
+                self.client.lock(private_name).ttl(self.ttl).acquire().await?.release().await?;
             }
             WorkerCommand::Acquire(names) => {
                 join_all(names.iter().map(|name| self.acquire(name))).await;
@@ -111,12 +111,12 @@ impl ScriptedWorker {
         let mut until = lease.deadline();
         acquisition.record(What::Granted { token: guard.token(), until });
         let acquisition = Arc::new(acquisition);
-        let watched = Arc::clone(&acquisition);
+        let task_acquisition = Arc::clone(&acquisition);
         tokio::spawn(async move {
             loop {
                 tokio::select! {
                     biased;
-                    _ = lease.lost() => return watched.record(What::Lost),
+                    _ = lease.lost() => return task_acquisition.record(What::Lost),
                     () = lease.deadline_moved(until) => {}
                 }
                 if lease.state() == LeaseState::Released {
@@ -124,7 +124,7 @@ impl ScriptedWorker {
                 }
                 if lease.deadline() != until {
                     until = lease.deadline();
-                    watched.record(What::Extended { until });
+                    task_acquisition.record(What::Extended { until });
                 }
             }
         });
@@ -132,8 +132,8 @@ impl ScriptedWorker {
     }
 
     async fn read_counters(&self) -> io::Result<()> {
-        let all = lock(&self.held).clone();
-        for held in all {
+        let held_locks = lock(&self.held).clone();
+        for held in held_locks {
             for fence in Fence::ALL {
                 self.access_counter(&held, fence, Operation::Read).await?;
             }
@@ -143,8 +143,8 @@ impl ScriptedWorker {
 
     /// Increments each counter whose value the worker knows.
     async fn write_counters(&self) -> io::Result<()> {
-        let all = lock(&self.held).clone();
-        for held in all {
+        let held_locks = lock(&self.held).clone();
+        for held in held_locks {
             for fence in Fence::ALL {
                 let Some(value) = lock(&held.values)[fence as usize] else { continue };
                 self.access_counter(&held, fence, Operation::Write(value + 1)).await?;
@@ -163,8 +163,8 @@ impl ScriptedWorker {
     }
 
     async fn release_all(&self) {
-        let all = std::mem::take(&mut *lock(&self.held));
-        join_all(all.iter().map(|held| async {
+        let held_locks = std::mem::take(&mut *lock(&self.held));
+        join_all(held_locks.iter().map(|held| async {
             if held.guard.is_held() {
                 held.acquisition.record(What::Releases);
             }

@@ -24,9 +24,9 @@ const READ_WRITE_TASKS: usize = 3;
 /// A loop that uses one lock or primitive. All workers run the same tasks, and so compete for the same locks.
 #[derive(Clone, Copy)]
 enum Task {
-    /// Holds a lock briefly, so that faults find requests in flight.
+    /// Holds a lock briefly, so that requests are likely to be in flight when a fault starts.
     Short(usize),
-    /// Holds a lock through several extensions, so that faults find a holder and waiters.
+    /// Holds a lock through several extensions, so that it is likely to have a holder and waiters when a fault starts.
     Long(usize),
     ReadWrite(usize),
     Permit,
@@ -38,7 +38,7 @@ pub(super) struct Workload {
     client: LockClient,
     resource: ResourceClient,
     ttl: Duration,
-    /// The number of the next acquisition, with the worker's number in the upper half.
+    /// The ID of the next acquisition. Its upper 32 bits are the worker's number.
     next_op: AtomicU64,
 }
 
@@ -47,7 +47,7 @@ impl Workload {
         Self { client, resource, ttl, next_op: AtomicU64::new(u64::from(number) << u32::BITS) }
     }
 
-    /// Returns only if the resource fails.
+    /// Runs all tasks concurrently and indefinitely. Returns only if a request to the resource fails.
     pub(super) async fn run(&self, seed: u64) -> io::Result<()> {
         let capabilities = self.client.capabilities();
         let mut tasks = vec![Task::Permit, Task::Set];
@@ -66,21 +66,22 @@ impl Workload {
     async fn repeat(&self, task: Task, mut rng: Rng) -> io::Result<()> {
         loop {
             sleep(self.ttl.mul_f64(rng.f64() / 10.0)).await;
-            let max_ttls = match task {
+            let max_hold_in_ttls = match task {
                 Task::Long(_) => 2.5,
                 Task::Short(_) | Task::Job => 0.05,
                 Task::ReadWrite(_) | Task::Permit | Task::Set => rng.f64(),
             };
-            let time = self.ttl.mul_f64(rng.f64() * max_ttls);
+            let hold_time = self.ttl.mul_f64(rng.f64() * max_hold_in_ttls);
             if let Task::Job = task {
-                self.run_job(time).await?;
+                self.run_job(hold_time).await?;
                 continue;
             }
-            // Some acquisitions time out, and others are cancelled.
+            // An acquire ends in a grant, in an error such as its own timeout, or in its cancellation after
+            // `cancel_after`. Only a grant is logged.
             let cancel_after = self.ttl.mul_f64(rng.f64() * 3.0);
             let requested = now();
             if let Ok(Ok(guards)) = timeout(cancel_after, self.acquire(task, &mut rng)).await {
-                try_join_all(guards.iter().map(|guard| self.hold(guard, requested, time, None))).await?;
+                try_join_all(guards.iter().map(|guard| self.hold(guard, requested, hold_time, None))).await?;
                 // Release explicitly half of the time. Otherwise, dropping the guards releases in the background.
                 if rng.bool() {
                     join_all(guards.iter().map(LockGuard::release)).await;
@@ -112,16 +113,17 @@ impl Workload {
         Ok(vec![lock.wait(wait).acquire().await?])
     }
 
-    async fn run_job(&self, time: Duration) -> io::Result<()> {
+    async fn run_job(&self, hold_time: Duration) -> io::Result<()> {
         let period = (self.ttl.as_secs() / 2).max(1);
         let run = PeriodicRun::new(self.lock("job"), Duration::from_secs(period)).map_err(io::Error::other)?;
         let requested = now();
         if let Ok(Some(guard)) = run.acquire(|_| ()).await
             && run.record_start(&guard).await.is_ok()
         {
-            // Two digits fit into a timeline, and a round has fewer periods.
+            // Keep only the last two digits, so that the number fits into a timeline. A round has fewer than 100
+            // periods, so the number is still unique.
             let period_number = run.start() / period % 100;
-            self.hold(&guard, requested, time, Some(period_number)).await?;
+            self.hold(&guard, requested, hold_time, Some(period_number)).await?;
         }
         Ok(())
     }
@@ -130,16 +132,19 @@ impl Workload {
         self.client.lock(name).ttl(self.ttl)
     }
 
-    /// Logs a hold that lasts for `time`, unless the lock is lost. A writer increments the lock's counter meanwhile,
-    /// even after a loss. A job logs its `period` as an unfenced write.
+    /// Holds the lock for `hold_time`, or until it is lost, and logs the hold.
+    ///
+    /// A run of the periodic job passes the number of its period as `job_period`, and that number is logged as an
+    /// unfenced write. Any other exclusive holder increments the lock's counter: it reads at the start and writes at
+    /// the end, even if it has lost the lock by then.
     ///
     /// The log shows only the time during which the guard certainly reported the lock as held.
     async fn hold(
         &self,
         guard: &LockGuard,
         requested: BootTime,
-        time: Duration,
-        period: Option<u64>,
+        hold_time: Duration,
+        job_period: Option<u64>,
     ) -> io::Result<()> {
         let op = self.next_op.fetch_add(1, Ordering::Relaxed);
         let record = |at, what| send_to_parent(&Message::Log(Event::new(at, op, guard.name().clone(), what).into()));
@@ -156,7 +161,7 @@ impl Workload {
         record(granted, What::Granted { token: guard.token(), until });
 
         let mut pending_write = None;
-        if let Some(period) = period {
+        if let Some(period) = job_period {
             let name = guard.name().clone();
             let run = Effect { at: granted, name, fence: Fence::None, op, deed: Access::Written(period) };
             send_to_parent(&Message::Log(Line::Effect(run)));
@@ -169,6 +174,8 @@ impl Workload {
             let checked = now();
             let deadline = lease.deadline();
             if !lease.is_held() {
+                // An expired lease was valid until its deadline. After any other loss, the lock is only known to have
+                // been held until the previous check.
                 let has_expired = lease.lost().await == LossReason::Expired;
                 record(if has_expired { checked } else { last_held }, What::Lost);
                 break;
@@ -178,7 +185,7 @@ impl Workload {
                 until = deadline;
                 record(checked, What::Extended { until });
             }
-            if checked < granted + time {
+            if checked < granted + hold_time {
                 sleep(CHECK_INTERVAL).await;
             } else if let Some(value) = pending_write {
                 pending_write = None;
@@ -188,6 +195,7 @@ impl Workload {
                 break;
             }
         }
+        // A write is still pending only if the lock was lost. Send it anyway, to test the fencing.
         if let Some(value) = pending_write {
             access(Operation::Write(value)).await?;
         }

@@ -22,10 +22,10 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
 const SHARDS: usize = 3;
 const REPLICAS_PER_SHARD: usize = 1;
 
-/// With this prefix, the lock of the scenarios is on the first node.
+/// With this key prefix, the lock that the scenarios use is stored on the first node.
 const PREFIX: &str = "locks:";
 
-/// Outlasts a failover, and the return of the old primary as a replica.
+/// Long enough to outlast a failover, including the time that the old primary needs to rejoin as a replica.
 const RECOVERY_TTL: Duration = Duration::from_secs(8);
 
 pub(super) fn with_default_timing() -> Starting {
@@ -45,6 +45,7 @@ fn start(timing: &'static [&'static str]) -> Starting {
 struct Sharded {
     cluster: RedisCluster,
     clocks: WallClocks,
+    /// How many slot migrations have started. Each one takes its slots from the next shard in turn.
     migrations: AtomicUsize,
 }
 
@@ -146,10 +147,11 @@ impl Servers for Sharded {
 
     async fn fail_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         self.kill(0)?;
-        // The replicas follow the primaries in the list of servers.
+        // In the list of servers, the replicas come after the primaries.
         let first_replica = SHARDS;
-        self.cluster.wait_for_primary(first_replica, 0).await;
-        // The new primary needs the old one as its replica, to confirm grants.
+        let required_replicas = 0;
+        self.cluster.wait_for_primary(first_replica, required_replicas).await;
+        // Restart the old primary, because the new primary needs it as a replica that confirms grants.
         self.all()[0].restart(Data::Kept).await?;
         Ok(None)
     }
@@ -157,7 +159,8 @@ impl Servers for Sharded {
     async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         let replica = self.roles(0).await.replica;
         self.cluster.wait_until(replica, "CLUSTER FAILOVER", |response| response.starts_with("+OK")).await;
-        self.cluster.wait_for_primary(replica, 0).await;
+        let required_replicas = 0;
+        self.cluster.wait_for_primary(replica, required_replicas).await;
         Ok(None)
     }
 
@@ -165,7 +168,8 @@ impl Servers for Sharded {
         for server in servers {
             self.all()[*server].restart(Data::Kept).await?;
         }
-        // A restarted primary refuses writes for 2 s. After a failover it is a replica, and this times out.
+        // A restarted primary refuses writes for 2 s, so wait until server 0 accepts them. If a failover has made
+        // server 0 a replica, the wait times out, which is not an error.
         let _ = timeout(RECOVERY_TTL / 2, self.cluster.wait_for_primary(0, REPLICAS_PER_SHARD)).await;
         Ok(())
     }

@@ -35,7 +35,7 @@ const ETCD_MEMBERS: usize = 3;
 #[derive(Debug)]
 struct Cluster {
     plane: ControlPlane,
-    /// A proxy for each API server, which simulates its clock by shifting the `Date` header.
+    /// One proxy for each API server. It simulates a change of that server's clock by shifting the `Date` header.
     dates: [DateShift; API_SERVERS],
 }
 
@@ -109,7 +109,7 @@ impl Servers for Cluster {
         Ok(vec![API_SERVERS + leader, API_SERVERS + (leader + 1) % ETCD_MEMBERS])
     }
 
-    /// Kills the API server that is in use and etcd's leader, as if they had shared a host.
+    /// Kills both etcd's leader and the API server that the clients use, as if the two had shared a host.
     async fn fail_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         self.kill(API_SERVERS + self.leading_member().await)?;
         self.kill(0)?;

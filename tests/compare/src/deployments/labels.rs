@@ -1,15 +1,15 @@
-//! How the summary names each deployment: as a user would configure it.
+//! The labels of the deployments in the summary. A label describes a deployment the way a user would configure it.
 
 /// The backend and the settings of a deployment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Label {
     pub(crate) backend: &'static str,
-    /// A URL with the options of the deployment, for the default TTL.
+    /// A URL with the deployment's options, whose values suit the default TTL.
     pub(crate) url: &'static str,
-    /// What else distinguishes the deployment from the backend's defaults, apart from a takeover delay.
+    /// How the deployment differs from the backend's defaults, other than by its URL options or a takeover delay.
     pub(crate) servers: &'static str,
-    /// Whether the summary's SVG shows the deployment. It shows each backend's defaults and safest settings, and a
-    /// peer.
+    /// Whether the summary's SVG shows the deployment. The SVG shows each backend with its defaults and with its safest
+    /// settings, and one other library (rslock) for comparison.
     pub(crate) is_featured: bool,
 }
 

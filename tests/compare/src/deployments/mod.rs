@@ -29,13 +29,13 @@ mod zookeeper;
 
 pub(crate) use labels::{Label, label};
 
-/// Precedes the takeover delay in the URL of a [`client`](crate::client).
+/// The text that introduces the takeover delay in a URL that is passed to [`client`](crate::client).
 pub(crate) const TAKEOVER_DELAY: &str = "#takeover_delay=";
 
 /// All deployments, in the order of the results.
 ///
-/// If a name ends in `-takeover`, the clients have a takeover delay of one TTL. The last three are not fencelock
-/// backends: two implement common Redis locking patterns, and one is the crate rslock.
+/// If the name of a deployment ends in `-takeover`, its clients have a takeover delay of one TTL. The last three
+/// deployments are not fencelock backends: two implement common Redis locking patterns, and one is the crate rslock.
 pub const DEPLOYMENTS: &[Deployment] = &[
     file::DEPLOYMENT,
     redis::DEPLOYMENT,
@@ -89,8 +89,9 @@ enum ReplicationMode {
     Synchronous,
 }
 
-/// The indexes of the servers in a deployment with one replica, by their initial roles.
+/// In a deployment with one replica, the index of the server that starts as the primary.
 pub(crate) const PRIMARY: usize = 0;
+/// In a deployment with one replica, the index of the server that starts as the replica.
 pub(crate) const REPLICA: usize = 1;
 
 impl Deployment {
@@ -123,7 +124,8 @@ impl Deployment {
     }
 }
 
-/// Returns `servers` once their first lock delay has ended.
+/// Waits until the lock delay that follows the start of `servers` has ended, by acquiring a lock. Then returns
+/// `servers`.
 async fn after_lock_delay(servers: impl Servers + 'static) -> TrialResult<Box<dyn Servers>> {
     let client = lock_config::connect(&servers.direct_url()).await.map_err(std::io::Error::other)?;
     client.lock("first").run(async |_| ()).await.map_err(std::io::Error::other)?;

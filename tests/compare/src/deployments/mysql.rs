@@ -24,14 +24,16 @@ pub(super) const TAKEOVER: Deployment = Deployment {
     start: || Box::pin(async { Ok(Box::new(Replicated::start(ReplicationMode::Synchronous).await?) as _) }),
 };
 
-/// With the default timeout of 10 s, replication would become asynchronous.
+/// The primary's options for semi-synchronous replication. The timeout is practically infinite: by default, the primary
+/// would fall back to asynchronous replication after waiting 10 s for its replica.
 const SEMI_SYNCHRONOUS_PRIMARY: &[&str] = &[
     "--rpl-semi-sync-master-enabled=1",
     "--rpl-semi-sync-master-wait-point=AFTER_SYNC",
     "--rpl-semi-sync-master-timeout=4000000000",
 ];
 
-/// When it is promoted, the replica first tries to connect to the primary, by default for 5 s.
+/// The replica's options for semi-synchronous replication. During its promotion, the replica first tries to connect to
+/// the primary. The second option shortens that attempt from the default of 5 s to 1 s.
 const SEMI_SYNCHRONOUS_REPLICA: &[&str] =
     &["--rpl-semi-sync-slave-enabled=1", "--rpl-semi-sync-slave-kill-conn-timeout=1"];
 
@@ -112,7 +114,8 @@ impl Servers for Replicated {
     }
 
     fn primary_probe(&self) -> Option<Probe> {
-        // A row has a length byte before each column, so this response is the name followed by the value "0".
+        // `Slaves_running` is 0 on a primary. In a row of the response, a length byte precedes each column, so the
+        // expected bytes are the name, the length 1 and the value "0".
         Some(Probe::new(raw_query("SHOW STATUS LIKE 'Slaves_running'"), "Slaves_running\u{1}0"))
     }
 
@@ -151,12 +154,14 @@ impl Servers for Replicated {
 
 /// Returns the packets of the MySQL protocol that authenticate as root, run `sql` and disconnect.
 ///
-/// root has no password, so no packet depends on the server's greeting, and a [`Probe`] can send them all together.
+/// The user root has no password, so no packet depends on the server's greeting, and a [`Probe`] can send all packets
+/// together.
 fn raw_query(sql: &str) -> String {
     const COM_QUIT: u8 = 0x01;
     const COM_QUERY: u8 = 0x03;
 
-    // The greeting has the sequence number 0, and each command starts again from 0.
+    // The server's greeting has the sequence number 0, so the handshake response has 1. Each command starts again from
+    // 0.
     let handshake = packet(1, &handshake_response());
     let query = packet(0, &[&[COM_QUERY], sql.as_bytes()].concat());
     let quit = packet(0, &[COM_QUIT]);
@@ -167,8 +172,9 @@ fn raw_query(sql: &str) -> String {
 fn handshake_response() -> Vec<u8> {
     const CLIENT_PROTOCOL_41: u32 = 0x0200;
     const CLIENT_SECURE_CONNECTION: u32 = 0x8000;
-    // A probe is a string, and the two flags above form the byte 0x82, which UTF-8 allows only after a lead byte. This
-    // lead byte sets FOUND_ROWS, ODBC and LOCAL_FILES, none of which affects the query.
+    // A probe's request is a string, so it must be valid UTF-8. The two flags above produce the byte 0x82, which UTF-8
+    // allows only after a lead byte. This constant supplies the lead byte. As a side effect, it sets the flags
+    // FOUND_ROWS, ODBC and LOCAL_FILES, none of which affects the query.
     const UTF8_LEAD_BYTE: u32 = 0x00c2;
     const MAX_PACKET_SIZE: u32 = 1 << 24;
     const LATIN1: u8 = 8;

@@ -94,9 +94,10 @@ impl Servers for Replicated {
     }
 
     fn primary_probe(&self) -> Option<Probe> {
-        // The length (23 bytes), the protocol version (3.0), and a list of parameters that ends with a zero byte.
+        // The startup message consists of its length (23 bytes), the protocol version (3.0), and a list of parameters
+        // that ends with a zero byte.
         const STARTUP: &str = concat!("\0\0\0\x17", "\0\x03\0\0", "user\0postgres\0", "\0");
-        // The message type, and the length (4 bytes).
+        // The terminate message consists of its type and its length (4 bytes).
         const TERMINATE: &str = concat!("X", "\0\0\0\x04");
         // Since version 14, PostgreSQL reports `in_hot_standby` to each new session.
         Some(Probe::new([STARTUP, TERMINATE].concat(), "in_hot_standby\0off"))
@@ -112,7 +113,8 @@ impl Servers for Replicated {
     }
 
     async fn stop_replication(&self) -> TrialResult<bool> {
-        // A release does not wait for its commit, and the standby receives only what has been flushed.
+        // Let the standby catch up first. It receives only what the primary has flushed, and a release does not wait
+        // for its commit to be flushed, so force a flush with a checkpoint.
         query(&self.servers[PRIMARY], "CHECKPOINT").await?;
         wait_for_standby(&self.servers[PRIMARY]).await?;
         self.replication.black_hole();

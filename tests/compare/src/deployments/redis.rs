@@ -22,8 +22,11 @@ pub(super) fn primary_probe() -> Probe {
     Probe::new("INFO replication\r\nQUIT\r\n", "role:master")
 }
 
-/// Returns the commands that stop or resume replication from and to a server. A relay would not do, because sentinels
-/// and cluster nodes connect the replicas to their primary's own address.
+/// Returns the commands that stop (if `is_stopped`) or resume a server's replication, both as a primary and as a
+/// replica.
+///
+/// A relay cannot block this traffic, because sentinels and cluster nodes point each replica directly at the address of
+/// its primary.
 pub(super) fn replication_commands(is_stopped: bool) -> &'static [&'static str] {
     if is_stopped {
         &[
@@ -38,7 +41,7 @@ pub(super) fn replication_commands(is_stopped: bool) -> &'static [&'static str] 
     }
 }
 
-/// Writes a snapshot on each server, which it loads when it restarts.
+/// Makes each server write a snapshot. A server loads its snapshot when it restarts.
 pub(super) async fn save(servers: &[Server]) -> TrialResult {
     for server in servers {
         // SAVE fails while the server still sends a snapshot to a new replica.
@@ -51,7 +54,8 @@ pub(super) async fn save(servers: &[Server]) -> TrialResult {
     Ok(())
 }
 
-/// Runs a command without a timeout, since a busy machine can exceed the client's default.
+/// Runs a command without a timeout, because on a busy machine a command can take longer than the client's default
+/// timeout.
 pub(super) async fn command(server: &Server, words: &[&str]) -> TrialResult {
     let client = redis::Client::open(format!("redis://{}", server.address()))?;
     let config = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
@@ -59,7 +63,7 @@ pub(super) async fn command(server: &Server, words: &[&str]) -> TrialResult {
     Ok(redis::Cmd::new().arg(words).query_async(&mut connection).await?)
 }
 
-/// One server, for the backend with this scheme.
+/// A single Redis server. `scheme` selects the backend that clients use with it.
 #[derive(Debug)]
 pub(super) struct SingleServer {
     scheme: &'static str,

@@ -35,7 +35,7 @@ fn start_delayed(delay: Duration) -> Starting {
     })
 }
 
-/// A primary and its replica, for the backend with this scheme.
+/// A Redis primary and its replica. `scheme` selects the backend that clients use with them.
 #[derive(Debug)]
 pub(super) struct Replicated {
     scheme: &'static str,

@@ -24,8 +24,9 @@ pub(super) const TAKEOVER: Deployment = Deployment {
     start: || start("redlock", REDLOCK_MAX_TTL, &REDIS_DURABLE),
 };
 
-/// For this long after the servers have started, tokens are ahead of the clocks. The default maximum TTL outlasts that,
-/// but with a shorter one, a restart during that time could make tokens go backwards.
+/// Tokens are ahead of the servers' clocks for this long after the servers have started, so a restart during that time
+/// could make tokens go backwards. Waiting for the default maximum TTL covers this window, but waiting for a shorter
+/// maximum TTL does not.
 const TOKEN_WINDOW: Duration = Duration::from_secs(10);
 
 pub(super) fn with_default_timing(settings: &'static [&str]) -> Starting {
@@ -35,14 +36,15 @@ pub(super) fn with_default_timing(settings: &'static [&str]) -> Starting {
 fn start(scheme: &'static str, max_ttl: Duration, settings: &'static [&str]) -> Starting {
     Box::pin(async move {
         let servers = Independent::start(scheme, settings).await?;
-        // Until a majority of the servers has been up for the maximum TTL, a grant needs all of them. The margin is for
-        // the uptime that Redis reports, which may be off by a second.
+        // A grant needs every server until a majority of the servers has been up for the maximum TTL. Wait until both
+        // that time and the token window have passed. The extra 1.1 s is needed because the uptime that Redis reports
+        // may be off by a second.
         tokio::time::sleep(max_ttl.max(TOKEN_WINDOW) + Duration::from_millis(1100)).await;
         Ok(Box::new(servers) as _)
     })
 }
 
-/// Three servers, for the backend with this scheme.
+/// Three independent Redis servers. `scheme` selects the backend that clients use with them.
 #[derive(Debug)]
 pub(super) struct Independent {
     scheme: &'static str,

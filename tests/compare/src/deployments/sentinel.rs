@@ -47,7 +47,7 @@ pub(super) const TAKEOVER: Deployment = Deployment {
     start: || start(2, Some(RECOVERY_TTL), DOWN_AFTER, &REDIS_DURABLE),
 };
 
-/// The number of Redis servers. They come first in the list of servers, followed by as many sentinels.
+/// The number of Redis servers. They come first in the list of servers, followed by the same number of sentinels.
 const DATA_SERVERS: usize = 3;
 
 /// How long the sentinels wait for an unresponsive primary, in the fast profile.
@@ -55,10 +55,12 @@ const DOWN_AFTER: Duration = Duration::from_millis(500);
 
 const DEFAULT_DOWN_AFTER: Duration = Duration::from_secs(30);
 
-/// Outlasts a failover after [`DOWN_AFTER`], and a resynchronization of the replicas.
+/// Long enough to outlast a failover that starts after [`DOWN_AFTER`], and the resynchronization of the replicas that
+/// follows.
 const RECOVERY_TTL: Duration = Duration::from_secs(6);
 
-/// Outlasts a failover with the default timing. The sentinels give up if the replicas were disconnected for too long.
+/// Long enough to outlast a failover with the default timing. A timeout is needed because the sentinels promote no
+/// replica if all replicas have been disconnected for too long.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(90);
 
 #[derive(Debug)]
@@ -158,13 +160,15 @@ impl Servers for Monitored {
         self.kill(0)?;
         let promotion = timeout(FAILOVER_TIMEOUT, self.group.wait_for_failover(0)).await;
         promotion.map_err(|_| io::Error::other("the sentinels promoted no replica; run fewer jobs"))?;
-        // The old primary is needed as the second replica. The sentinels demote it after about 10 s.
+        // Restart the old primary, because the new primary needs it as its second replica. The sentinels demote it to a
+        // replica after about 10 s.
         self.all()[0].restart(Data::Kept).await?;
         Ok(None)
     }
 
     async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
-        // This waits for a primary other than the given server. No server has this index, so any primary qualifies.
+        // Find the current primary. `wait_for_failover` waits for a primary other than the server whose index it is
+        // given. No server has the index `usize::MAX`, so any primary qualifies.
         let primary = self.group.wait_for_failover(usize::MAX).await;
         self.group.begin_failover(primary).await;
         Ok(None)
@@ -174,7 +178,8 @@ impl Servers for Monitored {
         for server in servers {
             self.all()[*server].restart(Data::Kept).await?;
         }
-        // This times out after a failover, because the replicas then follow another primary.
+        // Wait until both replicas follow server 0 again. After a failover they follow another primary, so the wait
+        // times out, which is not an error.
         let _ = timeout(RECOVERY_TTL / 3, self.group.wait_for_replicas(0, 2)).await;
         Ok(())
     }

@@ -52,7 +52,8 @@ impl Servers for Ensemble {
     }
 
     fn recovery_ttl(&self) -> Option<Duration> {
-        // Twice the time to detect an unresponsive leader, `syncLimit` ticks, and to elect another.
+        // This is twice the time that the ensemble needs to detect an unresponsive leader and elect another. The
+        // detection takes `syncLimit` ticks.
         Some(Duration::from_secs(8))
     }
 

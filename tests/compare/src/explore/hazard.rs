@@ -1,4 +1,5 @@
-//! The events that a backend's assumptions can rule out, and which of them each backend does rule out.
+//! Hazards: events that a backend can assume will not happen. This module also determines which hazards each backend
+//! rules out.
 use std::fmt;
 
 use lock_core::{Capabilities, Fencing};
@@ -10,30 +11,30 @@ use super::schedule::{Fault, ServerFault, WorkerFault};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Hazard {
-    /// A primary restarts, or a replica that is promoted later.
+    /// A primary restarts, or a replica restarts and is promoted later.
     Restart,
     /// A majority of the servers restarts within one TTL.
     MajorityRestart,
-    /// A replica is promoted that need not have confirmed every grant.
+    /// A replica is promoted although it was not required to confirm every grant.
     Failover,
-    /// A replaced primary keeps running, and needs no confirmation from the new one.
+    /// A replaced primary keeps running, and can grant locks without confirmation from the new primary.
     SplitBrain,
     /// A replica is promoted while slots migrate.
     FailoverInMigration,
-    /// A leader resumes from a pause during which another was elected.
+    /// A leader resumes from a pause during which another leader was elected.
     PausedLeader,
     /// A primary's clock is set forward.
     ClockForward,
-    /// A restart, a failover or a slot migration coincides with a primary's clock that was set, in either direction.
+    /// A primary's clock is set forward or back, and a restart, a failover or a slot migration occurs as well.
     ClockSkew,
-    /// A client's clock is set, in either direction.
+    /// A client's clock is set forward or back.
     ClientClockSkew,
     /// A server is paused, or a client's requests to it fail or are delayed.
     UnreachableServer,
 }
 
-/// The clauses of [`Capabilities::assumption`], and the hazards that they rule out. A clause that is missing here makes
-/// violations count as bugs, so it cannot hide one.
+/// Maps each clause of [`Capabilities::assumption`] to the hazards that it rules out. If a clause is missing from this
+/// list, the violations that it would explain are reported as bugs. An omission therefore cannot hide a bug.
 const CLAUSES: &[(&str, &[Hazard])] = &[
     ("(no restart,", &[Hazard::Restart]),
     ("(no restart, failover,", &[Hazard::Failover, Hazard::SplitBrain]),
@@ -55,9 +56,11 @@ const DATA_LOSS: [Hazard; 3] = [Hazard::Restart, Hazard::Failover, Hazard::Split
 /// The hazards that each guarantee of a backend does not cover.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Assumptions {
+    /// The hazards that can break mutual exclusion.
     pub(super) exclusion: Vec<Hazard>,
+    /// The hazards that can make a fencing token repeat or go backwards.
     pub(super) tokens: Vec<Hazard>,
-    /// For running a job at most once per period.
+    /// The hazards that can make a periodic job run twice in one period.
     pub(super) jobs: Vec<Hazard>,
 }
 
@@ -74,7 +77,8 @@ impl Assumptions {
             Fencing::Quorum => vec![Hazard::MajorityRestart],
             _ => Vec::new(),
         };
-        // A job needs mutual exclusion and its record, which these backends keep in memory.
+        // A job depends on mutual exclusion, and also on the record of its last run. The backends with the two kinds of
+        // fencing below keep that record in memory, so any loss of data can make the job run again.
         let mut jobs = exclusion.clone();
         if matches!(capabilities.fencing, Fencing::ClockAssisted | Fencing::Quorum) {
             jobs.extend(DATA_LOSS);

@@ -18,19 +18,20 @@ pub(super) struct Incident {
 pub(super) struct Injected {
     /// The index of the server, or the number of the worker.
     pub(super) target: usize,
-    /// Whether that server granted locks.
+    /// Whether the target was a server that granted locks at the time of the fault.
     pub(super) was_primary: bool,
     pub(super) description: String,
 }
 
-/// A step of a wall clock.
+/// A sudden change of a wall clock.
 pub(super) struct ClockJump {
     /// How many seconds the clock is now ahead of the real time.
     pub(super) new_offset: i64,
     pub(super) description: String,
 }
 
-/// Adds a multiple of the TTL to a clock's offset in seconds.
+/// Adds `ttls` times the `ttl` to `offset`, which is a clock's offset in seconds. A negative `ttls` sets the clock
+/// back.
 pub(super) fn clock_jump(offset: &AtomicI64, ttl: Duration, ttls: f64) -> ClockJump {
     let seconds = (ttl.as_secs_f64() * ttls).round() as i64;
     let direction = if seconds < 0 { "back" } else { "forward" };

@@ -1,9 +1,12 @@
 //! Searches for violations with random schedules of overlapping faults.
 //!
-//! An exploration is a series of [rounds](round). Each starts new servers and workers, and injects the faults of a
-//! [schedule]. The log is then checked for [violations], and each is attributed to a [hazard] that the backend's
-//! declared assumptions rule out. A violation without such a hazard is a bug. Every third round avoids those hazards,
-//! so that they cannot hide a bug. Finally, each kind of violation is [reduced](reduce) to the faults that it needs.
+//! An exploration is a series of [rounds](round). Each round starts new servers and workers, and injects the faults of
+//! a [schedule]. The round's log is then checked for [violations].
+//!
+//! Each violation is attributed to a [hazard] that the backend's declared assumptions rule out. A violation without
+//! such a hazard is a bug. Every third round avoids those hazards, so that they cannot hide a bug.
+//!
+//! Finally, the schedule of each kind of violation is [reduced](reduce) to the faults that the violation needs.
 mod hazard;
 mod incident;
 mod occurrences;
@@ -40,9 +43,10 @@ use crate::trial_log;
 /// An exploration ends after this many rounds have failed to complete.
 const MAX_ERRORS: usize = 3;
 
-/// A discovery, and the steps that led to it, from the most to the least suspect.
+/// A discovery that has yet to be reduced.
 struct Candidate {
     discovery: Discovery,
+    /// The steps that led to the violation, ordered from the likeliest cause to the least likely.
     steps: Vec<Step>,
 }
 
@@ -112,7 +116,7 @@ async fn reduce_all(
     while let Some((signature, mut candidate)) = candidates.pop_first() {
         let mut bugs = Vec::new();
         if !limit.is_zero() {
-            // A timeout is not an error: the candidate keeps its smallest schedule so far.
+            // A timeout is not an error: the candidate keeps the smallest schedule that has been found so far.
             let result = timeout(limit, candidate.reduce(subject, &mut bugs)).await.unwrap_or(Ok(()));
             if let Err(error) = result {
                 results.errors.push(format!("in a replay: {error}"));
@@ -166,7 +170,8 @@ impl Candidate {
         Self { discovery, steps: incidents.iter().map(|incident| incident.step).collect() }
     }
 
-    /// Replaces the discovery with each smaller one that a replay produces. Adds other `bugs` that a replay shows.
+    /// Replays subsets of the steps, and replaces the discovery whenever a smaller subset reproduces the violation. If
+    /// a replay reveals a different bug, adds that bug to `bugs`.
     async fn reduce(&mut self, subject: Subject, bugs: &mut Vec<Self>) -> TrialResult {
         // A bug may need no fault at all.
         let is_bug = self.discovery.cause.is_none();
@@ -180,7 +185,8 @@ impl Candidate {
         Ok(())
     }
 
-    /// Runs `steps` on new servers, and returns whether the violation recurred. If so, it replaces the discovery.
+    /// Runs `steps` on new servers, and returns whether the violation recurred. If it did, the result of this replay
+    /// replaces the discovery.
     async fn replay(&mut self, subject: Subject, steps: &[Step], bugs: &mut Vec<Self>) -> TrialResult<bool> {
         let round = Round::run(subject, &schedule::without_idle_start(steps), Purpose::Replay).await?;
         let violations = violations::violations(&round);

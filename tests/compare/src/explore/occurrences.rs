@@ -1,4 +1,4 @@
-//! Derives from a round's faults and changes of leadership when each [`Hazard`] occurred.
+//! Determines when each [`Hazard`] occurred, based on a round's faults and changes of leadership.
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::roles::Roles;
 use super::schedule::{Fault, ServerFault, WorkerFault};
 use crate::span::{NEVER, Span};
 
-/// How long a paused server may have run again when the end of its pause is recorded.
+/// A paused server resumes before the end of its pause is recorded. This is the maximum time between the two.
 const RESUME_MARGIN: Duration = Duration::from_secs(1);
 
 /// A hazard, and when it occurred.
@@ -26,13 +26,14 @@ pub(super) struct Topology {
     pub(super) waits_for_all_replicas: bool,
 }
 
-/// The restart of a primary, or of a replica that is promoted later.
+/// The restart of a primary, or the restart of a replica that is promoted later.
 struct Restart {
     server: usize,
     span: Span,
 }
 
-/// The events whose hazards depend on other events, or on the topology.
+/// The events that need more context to be classified: which hazards they cause depends on other events, or on the
+/// topology.
 #[derive(Default)]
 struct Disruptions {
     restarts: Vec<Restart>,
@@ -61,7 +62,8 @@ fn direct_hazards(incidents: &[Incident], roles: &Roles) -> Vec<Occurrence> {
             Fault::Server(_, ServerFault::Pause) if injected.was_primary => {
                 let was_replaced = roles.promotions.iter().any(|promotion| promotion.span.overlaps(*span));
                 if was_replaced {
-                    // This has no end: the old leader revokes leases in batches, and a later grant may reuse one.
+                    // This hazard never ends, because the old leader revokes leases in batches, and a later grant may
+                    // reuse a lease that has yet to be revoked.
                     add(Hazard::PausedLeader, Span::new(span.end - RESUME_MARGIN, NEVER));
                 }
             }
@@ -77,7 +79,7 @@ fn direct_hazards(incidents: &[Incident], roles: &Roles) -> Vec<Occurrence> {
 
 impl Disruptions {
     fn collect(incidents: &[Incident], roles: &Roles) -> Self {
-        let mut all = Self {
+        let mut disruptions = Self {
             failovers: roles.promotions.iter().map(|promotion| promotion.span).collect(),
             split_brains: roles.splits.clone(),
             ..Self::default()
@@ -86,20 +88,22 @@ impl Disruptions {
             match incident.step.fault {
                 Fault::Server(_, ServerFault::Kill) => {
                     if let Some(span) = span_as_primary(incident, roles) {
-                        all.restarts.push(Restart { server: incident.injected.target, span });
+                        disruptions.restarts.push(Restart { server: incident.injected.target, span });
                     }
                 }
-                Fault::Server(_, ServerFault::ClockJump(_)) => all.clock_jumps.extend(span_as_primary(incident, roles)),
-                Fault::ManualFailover => all.failovers.push(incident.span),
-                Fault::PlannedFailover => {
-                    all.failovers.push(incident.span);
-                    all.split_brains.push(incident.span);
+                Fault::Server(_, ServerFault::ClockJump(_)) => {
+                    disruptions.clock_jumps.extend(span_as_primary(incident, roles))
                 }
-                Fault::SlotMigration => all.migrations.push(incident.span),
+                Fault::ManualFailover => disruptions.failovers.push(incident.span),
+                Fault::PlannedFailover => {
+                    disruptions.failovers.push(incident.span);
+                    disruptions.split_brains.push(incident.span);
+                }
+                Fault::SlotMigration => disruptions.migrations.push(incident.span),
                 _ => {}
             }
         }
-        all
+        disruptions
     }
 
     fn hazards(&self, topology: Topology, ttl: Duration) -> Vec<Occurrence> {
@@ -118,7 +122,8 @@ impl Disruptions {
             }
         }
 
-        // Skew takes effect once a clock has jumped and another process has taken over the locks, in either order.
+        // Clock skew needs two events, in either order: a clock jumps, and another server process takes over the locks.
+        // It takes effect at the later of the two.
         let restarts = self.restarts.iter().map(|restart| &restart.span);
         for takeover in restarts.chain(&self.failovers).chain(&self.split_brains).chain(&self.migrations) {
             for jump in &self.clock_jumps {
@@ -145,7 +150,8 @@ impl Disruptions {
     }
 }
 
-/// Returns when a server's fault affected a primary. A replica's fault does so only when that replica is promoted.
+/// Returns the span in which a server's fault affected a primary, or `None` if it never did. If the fault hit a
+/// replica, the result is the span in which that replica was later promoted.
 fn span_as_primary(incident: &Incident, roles: &Roles) -> Option<Span> {
     if incident.injected.was_primary {
         return Some(incident.span);

@@ -1,13 +1,17 @@
 //! Reduces a schedule to the faults that a violation needs.
 use crate::error::TrialResult;
 
-/// How many faults are tried alone, before the others are removed one by one.
+/// How many of the likeliest faults are first replayed alone. If none of them reproduces the violation, the reduction
+/// removes faults from the full schedule instead.
 const SUSPECTS: usize = 3;
 
-/// Replays subsets of `faults`, which are ordered from the most to the least suspect. Each subset that `reproduces` the
-/// violation is smaller than the one before, and after the last one no single fault can be removed.
+/// Calls `reproduces` on subsets of `faults`, which must be ordered from the likeliest cause to the least likely.
 ///
-/// A replay is not deterministic. If it misses a race, a fault stays that is not needed.
+/// Each subset that reproduces the violation is smaller than the previous such subset, so the last one is the result.
+/// Removing any single fault from that subset did not reproduce the violation.
+///
+/// A replay is not deterministic. If a replay fails to hit a race, the result keeps a fault that the violation does not
+/// need.
 pub(super) async fn reduce<T: Clone>(
     mut faults: Vec<T>,
     mut reproduces: impl AsyncFnMut(&[T]) -> TrialResult<bool>,
@@ -18,8 +22,8 @@ pub(super) async fn reduce<T: Clone>(
         }
     }
 
-    // Try to remove ever smaller chunks, starting with the least suspect faults.
-    // Removing several at a time saves replays while most faults are irrelevant.
+    // Try to remove chunks of faults, starting with the least likely causes, and halve the chunk size after each pass.
+    // Removing several faults at a time saves replays while most faults are irrelevant.
     let mut chunk = faults.len().div_ceil(2);
     while chunk > 0 {
         let mut end = faults.len();
@@ -40,7 +44,8 @@ pub(super) async fn reduce<T: Clone>(
 mod tests {
     use super::*;
 
-    /// Returns the last subset of ten faults that had all of the `needed` ones, and the number of replays.
+    /// Reduces ten faults, of which the violation needs those in `needed`. Returns the smallest subset that reproduced
+    /// the violation, and the number of replays.
     async fn reduced(needed: &[u8]) -> (Vec<u8>, usize) {
         let mut smallest = Vec::new();
         let mut replays = 0;

@@ -16,7 +16,7 @@ pub(crate) struct Exploration {
     pub(crate) profile: Profile,
     pub(crate) seed: u64,
     pub(crate) ttl_ms: u64,
-    /// For how long workers ran, without the start of servers and without replays.
+    /// How long the workers ran, excluding replays and the time that the servers took to start.
     pub(crate) seconds: f64,
     pub(crate) rounds: u64,
     pub(crate) faults: usize,
@@ -26,7 +26,7 @@ pub(crate) struct Exploration {
     /// The errors of rounds and replays that did not complete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) errors: Vec<String>,
-    /// One for each kind and cause.
+    /// One discovery for each combination of kind and cause.
     pub(crate) discoveries: Vec<Discovery>,
 }
 
@@ -34,9 +34,10 @@ pub(crate) struct Exploration {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Discovery {
     pub(crate) kind: Kind,
-    /// The hazard that puts it outside the backend's assumptions. Without one, it is a bug.
+    /// The hazard that puts the violation outside the backend's assumptions. `None` means that the violation is a bug.
     pub(crate) cause: Option<Hazard>,
-    /// The rounds in which it occurred, counted from 1. A replay has no number.
+    /// The numbers of the rounds in which the violation occurred, counted from 1. Replays have no number and are not
+    /// listed.
     pub(crate) rounds: Vec<u64>,
     pub(crate) reduction: Reduction,
     pub(crate) faults: Vec<String>,
@@ -47,7 +48,7 @@ pub(crate) struct Discovery {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Reduction {
-    /// No replay reproduced the violation, or none ran.
+    /// Either no replay ran, or no replay reproduced the violation.
     None,
     /// The time limit ended the reduction.
     Partial,
@@ -78,7 +79,7 @@ impl Exploration {
         self.discoveries.iter().any(|discovery| discovery.cause.is_none())
     }
 
-    /// Returns the deployment's name, with the profile unless it is the usual one.
+    /// Returns the deployment's name, followed by "(defaults)" if it was explored with the default timing.
     pub(crate) fn title(&self) -> String {
         format!("{}{}", self.backend, if self.profile == Profile::Defaults { " (defaults)" } else { "" })
     }
@@ -90,7 +91,7 @@ impl Exploration {
         name.to_lowercase().replace(' ', "-")
     }
 
-    /// Returns each kind of violation with its causes, or that there was none.
+    /// Lists each kind of violation with its causes. Returns "none" if there were no violations and no errors.
     pub(crate) fn outcome(&self) -> String {
         let mut parts = Vec::new();
         for same_kind in self.discoveries.chunk_by(|one, other| one.kind == other.kind) {

@@ -30,13 +30,15 @@ pub(super) struct Promotion {
 pub(super) struct Roles {
     /// The usual number of primaries. It is 0 if the servers have no roles.
     pub(super) shards: usize,
-    /// The primaries of the last poll that found the usual number, and all servers promoted since.
+    /// The primaries that were found by the last poll that found exactly `shards` of them, plus all servers that have
+    /// been promoted since.
     primaries: Vec<usize>,
+    /// When the most recently recorded poll ended.
     updated: Option<BootTime>,
     /// When each server was last seen not to be a primary.
     last_seen_as_replica: HashMap<usize, BootTime>,
     pub(super) promotions: Vec<Promotion>,
-    /// When more servers considered themselves a primary than there are shards.
+    /// The spans in which more servers considered themselves a primary than there are shards.
     pub(super) splits: Vec<Span>,
 }
 
@@ -47,12 +49,13 @@ impl Roles {
         Self { shards: primaries.len(), primaries, ..Self::default() }
     }
 
-    /// Returns whether `server` grants locks, as all do if they have no roles.
+    /// Returns whether `server` grants locks. If the servers have no roles, all of them do.
     pub(super) fn is_primary(&self, server: usize) -> bool {
         self.shards == 0 || self.primaries.contains(&server)
     }
 
-    /// Returns the primary that was promoted last, or else the first one.
+    /// Returns the most recently promoted of the current primaries. If none of them was promoted, returns the first
+    /// primary.
     pub(super) fn leader(&self) -> usize {
         match self.promotions.iter().rfind(|promotion| self.primaries.contains(&promotion.server)) {
             Some(promotion) => promotion.server,
@@ -95,7 +98,7 @@ fn servers_with(role: PolledRole, responses: &[PolledRole]) -> Vec<usize> {
     (0..responses.len()).filter(|server| responses[*server] == role).collect()
 }
 
-/// Polls each server that stores locks, with a timeout of `limit`. Returns nothing if the servers have no roles.
+/// Polls each server that stores locks, with a timeout of `limit`. Returns an empty list if the servers have no roles.
 pub(super) async fn poll_roles(servers: &dyn Servers, limit: Duration) -> Vec<PolledRole> {
     let Some(probe) = servers.primary_probe() else { return Vec::new() };
     let data_servers = servers.all().iter().take(servers.data_servers());

@@ -17,16 +17,16 @@ use crate::span::Span;
 use crate::trial_log::{Line, TrialLog, history, worker_of};
 use crate::{DEFAULT_TTL, Deployment, client};
 
-/// Longer than any servers take to start, including a first lock delay.
+/// Long enough for any deployment's servers to start, and for the lock delay that follows their start to end.
 const START_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// Everything that happened in a round.
 #[derive(Debug)]
 pub(super) struct Round {
     pub(super) ttl: Duration,
-    /// The time until one TTL after the last fault.
+    /// The time from the start of the schedule until one TTL after the last fault has ended.
     pub(super) duration: Duration,
-    /// The workers that got no grant after the last fault, within the [`recovery_timeout`].
+    /// The workers that were not granted any lock within the [`recovery_timeout`] after the last fault.
     pub(super) stuck: Vec<u32>,
     pub(super) topology: Topology,
     pub(super) assumptions: Assumptions,
@@ -47,9 +47,10 @@ pub(crate) struct Subject {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     Search,
-    /// A search that skips the faults that aim at a hazard for mutual exclusion.
+    /// A search that skips each fault that is meant to cause a hazard under which the backend does not guarantee mutual
+    /// exclusion.
     SearchInsideAssumptions,
-    /// A replay during a reduction, which does not wait for the workers to recover.
+    /// A replay during a reduction. A replay does not wait for the workers to recover.
     Replay,
 }
 
@@ -86,9 +87,10 @@ impl Round {
         };
         workers.stop()?;
         let end = now();
-        // The last lines are still in the pipes.
+        // Wait for the workers' last log lines, which are still in the pipes.
         sleep(Duration::from_millis(100)).await;
 
+        // A slot migration that never finished lasts until the end of the round.
         let last_migration = incidents.iter_mut().rfind(|incident| incident.step.fault == Fault::SlotMigration);
         if let Some(migration) = last_migration
             && service.is_migrating()
@@ -127,21 +129,24 @@ async fn run_schedule(
     let injections = steps.iter().map(|step| run_step(*step, avoided, service, workers, ttl));
     let incidents = try_join_all(injections).await?.into_iter().flatten().collect();
     let healed = now();
-    // A recovery can cause violations too.
+    // Keep the workers running for another TTL, because the recovery from a fault can cause violations too.
     sleep(ttl).await;
     let duration = now().since(start);
 
+    // Every worker counts as stuck until it is granted a lock. Those that remain after the timeout are reported.
     let mut stuck = if purpose == Purpose::Replay { Vec::new() } else { workers.numbers() };
     let _ = timeout(recovery_timeout(ttl), wait_for_grants(&mut stuck, log, healed)).await;
     Ok(ScheduleResult { incidents, duration, stuck })
 }
 
-/// Outlasts a failover that Sentinel has to repeat, and the time until a restarted Redlock server votes.
+/// Returns how long the workers may take to get a grant after the last fault. That is long enough for Sentinel to
+/// repeat a failover, and for a restarted Redlock server to be allowed to vote again.
 pub(super) fn recovery_timeout(ttl: Duration) -> Duration {
     Duration::from_secs(60) + 4 * ttl
 }
 
-/// Removes each of the `workers` once it has been granted a lock that it requested after `since`.
+/// Removes each worker from `workers` once it has been granted a lock that it requested after `since`. Returns when
+/// `workers` is empty.
 async fn wait_for_grants(workers: &mut Vec<u32>, log: &TrialLog, since: BootTime) {
     loop {
         let history = history(&log.lines());
@@ -156,7 +161,8 @@ async fn wait_for_grants(workers: &mut Vec<u32>, log: &TrialLog, since: BootTime
     }
 }
 
-/// Waits for the start of `step`, and then until its fault has ended. Returns `None` if it is skipped.
+/// Waits until `step` is due, injects its fault, and waits until the fault has ended. Returns `None` if the step is
+/// skipped.
 async fn run_step(
     step: Step,
     avoided: &[Hazard],
@@ -189,7 +195,8 @@ async fn run_step(
     }
 }
 
-/// Promotes another server. If the address changes, half of the workers keep using the old primary for `lag`.
+/// Promotes another server. If that changes the service's address, half of the workers are redirected immediately, and
+/// the other half keep using the old primary for the duration `lag`.
 async fn fail_over(
     service: &Service,
     workers: &Workers<'_>,

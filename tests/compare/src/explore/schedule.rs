@@ -1,4 +1,5 @@
-//! The faults that a seed selects. Times are multiples of the TTL, so a schedule suits every deployment.
+//! Generates a schedule of faults from a seed. All times are multiples of the TTL, so the same schedule suits every
+//! deployment.
 use fastrand::Rng;
 use lock_lab::Direction;
 
@@ -8,7 +9,7 @@ pub(super) const WORKERS: usize = 4;
 /// The number of faults in a schedule. A deployment skips those that it does not support.
 const STEPS: usize = 14;
 
-/// The range of the numbers that select a [`fault`].
+/// How many values the `kind` argument of [`fault`] can have.
 const KINDS: u8 = 23;
 
 const KINDS_PER_ROUND: usize = 8;
@@ -30,7 +31,8 @@ pub(super) struct Step {
 pub(super) enum Fault {
     /// A fault of the worker at this index.
     Worker(usize, WorkerFault),
-    /// A fault of the server at this offset from the current leader, so that a replay finds the leader wherever it is.
+    /// A fault of the server whose index is this far from that of the current leader. The index is relative so that a
+    /// replay hits the leader again, no matter which server has been elected.
     Server(usize, ServerFault),
     /// The primary crashes, and an operator promotes its replica.
     ManualFailover,
@@ -46,8 +48,10 @@ pub(super) enum WorkerFault {
     /// Partitions the worker from the servers in this bit mask.
     Partition(u8),
     OneWayPartition(Direction),
+    /// Delays the traffic in one direction by this many TTLs.
     Delay(Direction, f64),
     ConnectionReset,
+    /// Sets the worker's wall clock forward by this many TTLs, or back if the number is negative.
     ClockJump(f64),
 }
 
@@ -60,6 +64,7 @@ pub(super) enum ServerFault {
     PeerPartition,
     /// Partitions the server from the other servers and from the clients.
     Partition,
+    /// Sets the server's wall clock forward by this many TTLs, or back if the number is negative.
     ClockJump(f64),
 }
 
@@ -68,7 +73,8 @@ pub(super) fn generate(seed: u64, round: u64) -> Vec<Step> {
     // Scramble the seed first, so that consecutive seeds share no schedules.
     let scrambled = Rng::with_seed(seed).u64(..);
     let mut rng = Rng::with_seed(scrambled.wrapping_add(round));
-    // Each round has only some kinds of faults, so that those combine often and no kind always crowds out another.
+    // Each round uses only a few kinds of faults. Those kinds then overlap often, and no kind is crowded out by another
+    // in every round.
     let kinds = rng.choose_multiple(0..KINDS, KINDS_PER_ROUND);
     let mut steps: Vec<Step> = Vec::new();
     for _ in 0..STEPS {
@@ -81,7 +87,8 @@ pub(super) fn generate(seed: u64, round: u64) -> Vec<Step> {
     steps
 }
 
-/// Faults interact mostly when one begins or ends, so half of all steps start near an end of an `earlier` one.
+/// Returns a random start time. Half of all steps start near the start or the end of an `earlier` step, because faults
+/// interact mostly at those moments.
 fn random_start(earlier: &[Step], rng: &mut Rng) -> f64 {
     let Some(other) = rng.choice(earlier) else { return between(rng, FIRST_START, LAST_START) };
     let is_near_other = rng.bool();
@@ -101,7 +108,8 @@ fn random_duration(rng: &mut Rng) -> f64 {
     }
 }
 
-/// Returns `steps` in order, moved so that the first one starts as early as possible.
+/// Returns `steps` in order of start, all moved earlier by the same amount, so that the first one starts at
+/// `FIRST_START`.
 pub(super) fn without_idle_start(steps: &[Step]) -> Vec<Step> {
     let earliest = steps.iter().map(|step| step.start).fold(f64::MAX, f64::min);
     let idle = earliest - FIRST_START;
@@ -110,7 +118,8 @@ pub(super) fn without_idle_start(steps: &[Step]) -> Vec<Step> {
     steps
 }
 
-/// Returns a fault with random parameters. The more values of `kind` select a fault, the more often it occurs.
+/// Returns the fault that `kind` selects, with random parameters. Some faults are selected by several values of `kind`,
+/// so that they occur more often.
 fn fault(kind: u8, rng: &mut Rng) -> Fault {
     let worker = rng.usize(..WORKERS);
     let server = if rng.bool() { 0 } else { rng.usize(1..6) };

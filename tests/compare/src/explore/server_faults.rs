@@ -22,7 +22,8 @@ use crate::trial_log::{Fault, Line, TrialLog};
 /// How often the servers' roles are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The timeout of a command to a server, which another fault may have paused or killed.
+/// The timeout for a command that is sent to a server. It is needed because another fault may have paused or killed
+/// that server.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(3);
 
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -31,7 +32,7 @@ pub(super) struct Service {
     servers: Box<dyn Servers>,
     log: TrialLog,
     nodes: Vec<Node>,
-    /// The servers that clients are to connect to.
+    /// The addresses of the servers that clients should currently use.
     endpoints: Mutex<Vec<SocketAddr>>,
     roles: Mutex<Roles>,
     /// Whether an operator has promoted the replica. That can happen only once.
@@ -42,7 +43,7 @@ pub(super) struct Service {
 }
 
 struct Node {
-    /// Carries the traffic of all clients.
+    /// Carries the traffic between all clients and this server.
     relay: Relay,
     clock_offset: AtomicI64,
     /// Locked while the server is dead or paused.
@@ -113,7 +114,8 @@ impl Service {
         }
     }
 
-    /// Returns the server at `offset` from the leader among those that `fault` applies to, or `None` if there are none.
+    /// Selects the target of `fault`: the server that comes `offset` places after the leader, wrapping around among the
+    /// servers that `fault` applies to. Returns `None` if `fault` applies to no server.
     pub(super) fn target(&self, offset: usize, fault: ServerFault) -> Option<Target> {
         let count = match fault {
             ServerFault::Kill | ServerFault::Pause => self.nodes.len(),
@@ -124,7 +126,7 @@ impl Service {
         Some(Target { index, is_primary: roles.is_primary(index) })
     }
 
-    /// Injects a fault, and ends it after `time`. Returns `None` if it is skipped.
+    /// Injects a fault, and ends it after `time`. Returns `None` if the fault is skipped.
     pub(super) async fn inject(
         &self,
         target: Target,
@@ -175,7 +177,7 @@ impl Service {
             Err(error) => return Err(error.into()),
         }
         if target.is_primary {
-            attempt(self.servers.restore_primary(target.index)).await?;
+            try_command(self.servers.restore_primary(target.index)).await?;
         }
         self.log.fault(server_name(target.index), Fault::WORKS);
         Ok(())
@@ -193,7 +195,7 @@ impl Service {
     /// Partitions a server for `time`. Returns what it was partitioned from, or `None` if no partition took effect.
     async fn partition_for(&self, index: usize, fault: ServerFault, time: Duration) -> Option<String> {
         let relay = &self.nodes[index].relay;
-        let are_peers_blocked = attempt(self.servers.set_partitioned(index, true)).await.unwrap_or(false);
+        let are_peers_blocked = try_command(self.servers.set_partitioned(index, true)).await.unwrap_or(false);
         let mut blocked = Vec::new();
         if fault == ServerFault::Partition {
             relay.black_hole();
@@ -203,8 +205,9 @@ impl Service {
             blocked.push(if self.servers.is_consensus_group() { "the other servers" } else { "replication" });
         }
         if blocked.is_empty() {
-            // Undo the command anyway, since a paused server runs it when it resumes.
-            let _ = attempt(self.servers.set_partitioned(index, false)).await;
+            // The partition command failed or timed out. Undo it anyway, because a paused server still runs the command
+            // when it resumes.
+            let _ = try_command(self.servers.set_partitioned(index, false)).await;
             return None;
         }
 
@@ -214,21 +217,22 @@ impl Service {
         sleep(time).await;
         self.log.fault(network, Fault::WORKS);
         relay.heal();
-        let _ = attempt(self.servers.set_partitioned(index, false)).await;
+        let _ = try_command(self.servers.set_partitioned(index, false)).await;
         Some(from)
     }
 
-    /// Promotes another server, as an operator would. Returns `None` if that is skipped.
+    /// Promotes another server, as an operator would. Returns `None` if the failover is skipped.
     pub(super) async fn fail_over(&self, failover: Failover) -> TrialResult<Option<Injected>> {
         let target = lock(&self.roles).leader();
         let start = Clock::system().now();
         let primary_crashes = failover == Failover::AfterCrash;
         let description = if self.servers.replaces_leader() {
             if primary_crashes {
+                // No operator is needed: this deployment replaces a crashed leader by itself.
                 return Ok(None);
             }
-            // After a timeout, the failover may still take effect.
-            let is_confirmed = attempt(self.servers.hand_over()).await?;
+            // Record the failover even if the command times out, because it may still take effect.
+            let is_confirmed = try_command(self.servers.hand_over()).await?;
             if is_confirmed { "planned failover" } else { "planned failover, which is not confirmed" }
         } else if self.servers.has_standby() {
             let was_promoted = self.is_promoted.swap(true, Ordering::Relaxed);
@@ -247,7 +251,7 @@ impl Service {
         Ok(Some(Injected { target, was_primary: true, description: description.to_owned() }))
     }
 
-    /// Promotes the replica, once it is running.
+    /// Waits until the replica is running, and promotes it. If `primary_crashes`, kills the primary first.
     async fn promote_replica(&self, primary_crashes: bool) -> TrialResult {
         if primary_crashes {
             // The primary is never restarted. Keep its mutex locked, so that later kills and pauses are skipped.
@@ -268,13 +272,13 @@ impl Service {
         if let Some(endpoints) = promotion.await.map_err(|_| TrialError::timed_out(PROMOTION_TIMEOUT))? {
             *lock(&self.endpoints) = endpoints;
         }
-        // The next fault may come before the next poll.
+        // Record the new roles now, because the next fault may start before the next poll.
         let old_primary = if primary_crashes { PolledRole::NotPrimary } else { PolledRole::Primary };
         self.record_roles(&[old_primary, PolledRole::Primary], Clock::system().now());
         Ok(())
     }
 
-    /// Migrates slots for about `time`. Returns `None` if that is skipped.
+    /// Migrates slots for about `time`. Returns `None` if the migration is skipped.
     pub(super) async fn migrate_slots(&self, time: Duration) -> Option<Injected> {
         if lock(&self.roles).shards < 2 {
             return None;
@@ -285,8 +289,9 @@ impl Service {
         }
 
         let component = "a slot migration";
-        let start = Fault { at: Clock::system().now(), of: component.to_owned(), state: "starts".to_owned() };
-        // A migration that a failover interrupts stays unfinished, as it would until an operator repairs it.
+        let start_event = Fault { at: Clock::system().now(), of: component.to_owned(), state: "starts".to_owned() };
+        // If a failover interrupts the migration, the call below times out and `is_migrating` stays set. The migration
+        // remains unfinished, as it would in production until an operator repairs it.
         if let Ok(result) = timeout(time + COMMAND_TIMEOUT, self.servers.migrate_slots(time)).await {
             self.is_migrating.store(false, Ordering::Relaxed);
             if result.is_err() {
@@ -294,7 +299,8 @@ impl Service {
             }
             self.log.fault(component, Fault::DONE);
         }
-        self.log.record(Line::Fault(start));
+        // The start is logged only now, so that a skipped migration leaves no line in the log.
+        self.log.record(Line::Fault(start_event));
         Some(Injected { target: 0, was_primary: false, description: format!("slots migrate for {time:.1?}") })
     }
 
@@ -306,7 +312,7 @@ impl Service {
 
 /// Runs a command that may fail or hang because of another fault, and returns whether it succeeded. Fails only if the
 /// deployment does not support the command.
-async fn attempt<T>(command: impl Future<Output = TrialResult<T>>) -> TrialResult<bool> {
+async fn try_command<T>(command: impl Future<Output = TrialResult<T>>) -> TrialResult<bool> {
     let Ok(result) = timeout(COMMAND_TIMEOUT, command).await else { return Ok(false) };
     match result {
         Ok(_) => Ok(true),

@@ -1,4 +1,4 @@
-//! Finds the violations in a round, and the assumption that each depends on.
+//! Finds the violations in a round, and for each one the hazard that explains it, if any.
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
@@ -36,7 +36,7 @@ pub(crate) enum Kind {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Violation {
     pub(super) kind: Kind,
-    /// The hazard that puts it outside the backend's assumptions. Without one, it is a bug.
+    /// The hazard that puts the violation outside the backend's assumptions. `None` means that the violation is a bug.
     pub(super) cause: Option<Hazard>,
     /// The conflicting acquisition that was granted first.
     pub(super) first: Hold,
@@ -101,7 +101,8 @@ fn stale_writes(findings: &[Finding], holds_by_op: &HashMap<u64, Hold>) -> Vec<C
         let Some(other_holder) = holds_by_op.get(&other.op) else { continue };
         let Some(writer) = holds_by_op.get(&write.op) else { continue };
         let is_violation = match finding.rule {
-            // If the requests were concurrent, either token may be the higher one.
+            // Count the write only if the other holder requested the lock after the writer was granted it. If the two
+            // acquires were concurrent, either token may be the higher one.
             Rule::NoStaleWrite(Fence::ReadsAndWrites) => writer.granted < other_holder.asked,
             Rule::NoLostUpdate(Fence::ReadsAndWrites) => true,
             _ => false,
@@ -131,7 +132,10 @@ fn repeated_jobs(lines: &[Line]) -> Vec<Conflict> {
     conflicts
 }
 
-/// Returns the last hazard between the first request and the second grant that the guarantee does not cover.
+/// Returns the hazard that explains a violation, or `None` if there is none.
+///
+/// A hazard qualifies if the violated guarantee does not cover it, and it occurred between the request of `first` and
+/// the grant of `second`. If several qualify, the latest one is returned, except that clock skew is the last resort.
 fn cause(round: &Round, kind: Kind, first: Hold, second: Hold) -> Option<Hazard> {
     let uncovered = match kind {
         Kind::TwoHolders => &round.assumptions.exclusion,
@@ -144,7 +148,8 @@ fn cause(round: &Round, kind: Kind, first: Hold, second: Hold) -> Option<Hazard>
         .iter()
         .filter(|occurrence| uncovered.contains(&occurrence.hazard) && occurrence.span.overlaps(window));
     let best = candidates.max_by_key(|occurrence| {
-        // Clock skew needs another event, which is the simpler explanation if it suffices.
+        // Clock skew only occurs together with another event, such as a failover. If that event explains the violation
+        // by itself, it is the simpler explanation.
         let is_simple = occurrence.hazard != Hazard::ClockSkew;
         let tie_breaker = Reverse(occurrence.hazard);
         (is_simple, occurrence.span.start, tie_breaker)
@@ -152,15 +157,16 @@ fn cause(round: &Round, kind: Kind, first: Hold, second: Hold) -> Option<Hazard>
     Some(best.hazard)
 }
 
-/// Counts the leases that were lost although, for one TTL, their worker had no fault and at most one server of three or
-/// more had one.
+/// Counts the leases that were lost although their holder should have been able to extend them.
 pub(super) fn healthy_losses(round: &Round) -> usize {
     let history = history(&round.lines);
     let losses = history.events().iter().filter(|event| event.what == What::Lost);
     losses.filter(|loss| was_healthy(round, loss.process(), loss.at)).count()
 }
 
-/// Returns whether `worker` should have been able to extend its leases during the TTL before `at`.
+/// Returns whether `worker` should have been able to extend its leases during the TTL before `at`. That requires that
+/// neither the worker nor any server had a fault, except that a deployment of three or more servers has to tolerate one
+/// failed server.
 fn was_healthy(round: &Round, worker: u32, at: BootTime) -> bool {
     let mut failed_servers = BTreeSet::new();
     for Incident { step, injected, span } in &round.incidents {
@@ -169,7 +175,8 @@ fn was_healthy(round: &Round, worker: u32, at: BootTime) -> bool {
             continue;
         }
         match step.fault {
-            // Neither a client's wall clock nor a reconnect should cost it a lease.
+            // These faults are ignored, because a client should not lose a lease when its wall clock jumps or it has to
+            // reconnect.
             Fault::Worker(_, WorkerFault::ClockJump(_) | WorkerFault::ConnectionReset) => {}
             Fault::Worker(..) if injected.target == worker as usize => return false,
             Fault::Server(..) | Fault::ManualFailover => {
@@ -183,7 +190,8 @@ fn was_healthy(round: &Round, worker: u32, at: BootTime) -> bool {
 }
 
 impl Violation {
-    /// Returns the lines that show the violation: the two acquisitions, and the faults until they ended.
+    /// Returns the log lines that show the violation: those of the two acquisitions, and those of the faults up to the
+    /// end of both holds.
     pub(super) fn timeline(&self, lines: &[Line]) -> Vec<Line> {
         let holds = [self.first, self.second];
         let end = self.first.end.max(self.second.end);

@@ -16,8 +16,9 @@ use crate::network::Network;
 use crate::trial_log::TrialLog;
 use crate::worker_handle::{ResourceProcess, Worker, start_resource};
 
-/// The latency of the responses to the first worker. Without it, a holder is mostly notified of a lost lock before the
-/// next client receives its grant, which hides that both could have held it.
+/// The latency that is added to the responses to the first worker. Without it, a holder is usually notified of a lost
+/// lock before the next client receives its grant. The log would then not show that both could have held the lock
+/// concurrently.
 const LATENCY: Duration = Duration::from_millis(30);
 
 pub(super) struct Workers<'a> {
@@ -29,6 +30,7 @@ pub(super) struct Workers<'a> {
     resource: ResourceProcess,
     clocks: WallClocks,
     slots: [Slot; WORKERS],
+    /// How many workers have been started, including replacements.
     started: AtomicU32,
 }
 
@@ -37,9 +39,9 @@ pub(super) struct Workers<'a> {
 struct Slot {
     worker: Mutex<Option<Arc<Worker>>>,
     clock_offset: AtomicI64,
-    /// Locked during a fault of the process. Any other such fault is skipped meanwhile.
+    /// Locked while the process has a fault. Any other fault of the process is skipped meanwhile.
     process: tokio::sync::Mutex<()>,
-    /// Locked during a fault of the worker's network, for the same purpose.
+    /// Locked while the worker's network has a fault. Any other fault of that network is skipped meanwhile.
     network: tokio::sync::Mutex<()>,
 }
 
@@ -62,7 +64,7 @@ impl<'a> Workers<'a> {
         Ok(workers)
     }
 
-    /// Injects a fault, and ends it after `time`. Returns `None` if it is skipped.
+    /// Injects a fault, and ends it after `time`. Returns `None` if the fault is skipped.
     pub(super) async fn inject(
         &self,
         index: usize,
@@ -120,6 +122,7 @@ impl<'a> Workers<'a> {
             }
         };
 
+        // A fault of the process has run its course by now, but a fault of the network has only started.
         if !is_process_fault {
             sleep(time).await;
             network.heal();

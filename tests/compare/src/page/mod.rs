@@ -13,11 +13,13 @@ mod summary_html;
 mod summary_svg;
 mod wait_plots;
 
-/// The content security policy: the page loads nothing, whatever a name or a message contains.
+/// The content security policy. It stops the page from loading any external resource, no matter what the names and
+/// messages in the report contain.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
 
 impl Report {
-    /// Returns the picture `summary`, or the timeline of the cell with this [name](Cell::name).
+    /// Returns the summary as SVG if `name` is `summary`, and otherwise the timeline of the cell with this
+    /// [name](Cell::name).
     pub(crate) fn picture(&self, name: &str) -> Option<Markup> {
         if name == "summary" {
             return self.summary_svg();

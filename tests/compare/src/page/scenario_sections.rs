@@ -49,8 +49,10 @@ impl Report {
     }
 }
 
-/// Returns the name of the cell whose timeline is open initially: the first with the worst outcome. Among equal
-/// outcomes, it prefers a safe one in which a client had to wait, and then a deployment that has servers.
+/// Returns the name of the cell whose timeline is expanded when the page loads: a cell with the worst outcome.
+///
+/// Among several such cells, it prefers one that had no violation but made a client wait, then one whose deployment has
+/// servers, and then the first.
 fn most_instructive(cells: &[&Cell]) -> Option<String> {
     let rank = |cell: &Cell| {
         let outcome = cell.outcome();

@@ -7,7 +7,7 @@ use crate::report::Report;
 use crate::summary_rows::{COST_HEADINGS, Row, STAR, STAR_MEANING};
 use crate::timeline::STYLE;
 
-/// The README shows a picture of this width without scaling it. All lengths are in pixels.
+/// The width of the picture, chosen so that the README shows it without scaling. All lengths are in pixels.
 const WIDTH: usize = 830;
 const MARGIN: usize = 8;
 const LINE: usize = 15;
@@ -85,7 +85,8 @@ fn legend() -> Markup {
     }
 }
 
-/// Draws the column headings, one word per line. Each is drawn upward, from one line below `baseline`.
+/// Draws the column headings, one word per line. The last word of each heading is one line below `baseline`, and the
+/// other words are stacked above it.
 fn headings(baseline: usize) -> Markup {
     let heading = |text: &str, x: usize, class: &str| {
         html! {
@@ -102,7 +103,7 @@ fn headings(baseline: usize) -> Markup {
     }
 }
 
-/// Draws all of a row but its settings.
+/// Draws a row, except for its settings.
 fn draw_row(row: &Row<'_>, top: usize, height: usize) -> Markup {
     let middle = top + height / 2;
     html! {

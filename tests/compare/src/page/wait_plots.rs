@@ -28,7 +28,7 @@ impl Report {
     }
 
     fn plot(&self, scenario: &str) -> Option<Markup> {
-        // With two concurrent holders, the second did not wait.
+        // Leave out the cells with two concurrent holders, because the second holder did not wait.
         let had_to_wait = |cell: &&Cell| cell.outcome().is_some_and(|outcome| outcome < Outcome::TwoHolders);
         let cells: Vec<_> = self.cells.iter().filter(|cell| cell.scenario == scenario).filter(had_to_wait).collect();
         let longest = cells.iter().flat_map(|cell| &cell.outages_ms).copied().fold(0.0, f64::max);
@@ -36,21 +36,21 @@ impl Report {
             return None;
         }
 
-        let end = round_up(longest);
-        let x = |millis: f64| round_to_tenth(LEFT + (RIGHT - LEFT) * millis / end);
+        let axis_end = round_up(longest);
+        let x = |millis: f64| round_to_tenth(LEFT + (RIGHT - LEFT) * millis / axis_end);
         let y = |row: usize| ROW * (row as f64 + 1.0);
         let medians: Vec<_> =
             cells.iter().map(|cell| self.median_wait(scenario, &cell.backend).unwrap_or_default()).collect();
         let captions: Vec<_> =
             cells.iter().zip(&medians).map(|(cell, median)| format!("{} {median}", cell.backend)).collect();
         let height = y(cells.len()) + 8.0;
-        let label = |millis: f64| if end < 1e3 { format!("{millis} ms") } else { format!("{} s", millis / 1e3) };
+        let label = |millis: f64| if axis_end < 1e3 { format!("{millis} ms") } else { format!("{} s", millis / 1e3) };
         Some(html! {
             figure {
                 figcaption { a href={ "#" (scenario) } { (title(scenario)) } }
                 svg.picture.plot viewBox={ "0 0 " (WIDTH) " " (height) } width=(WIDTH) height=(height) role="img"
                     aria-label={ (title(scenario)) ". Time until the next grant: " (captions.join(", ")) "." } {
-                    @for tick in [0.0, end / 2.0, end] {
+                    @for tick in [0.0, axis_end / 2.0, axis_end] {
                         line.lane x1=(x(tick)) x2=(x(tick)) y1="6" y2=(height - 16.0) {}
                         text.tick x=(x(tick)) y=(height - 4.0) { (label(tick)) }
                     }

@@ -13,7 +13,8 @@ pub(super) const SCENARIO: Scenario = Scenario {
     play: |testbed| Box::pin(run(testbed)),
 };
 
-/// Grants of another lock, which advance a revision further than a server's own writes after the restore.
+/// How many times another lock is granted after the backup. These grants advance the service's revision further than
+/// the servers' own writes advance it after the restore, so the restore sets the revision back.
 const GRANTS_SINCE_BACKUP: usize = 20;
 
 async fn run(testbed: &Testbed) -> TrialResult {
@@ -27,12 +28,14 @@ async fn run(testbed: &Testbed) -> TrialResult {
     holder.acquire().await?;
     holder.read().await?;
     testbed.partition_during_recovery(&holder)?;
-    // The clock of S3 advances in seconds, and no real restore takes less than one.
+    // On S3, this waits just over a second. The clock of S3 advances in whole seconds, and no real restore is fast
+    // enough to finish within the second of the grant.
     testbed.sleep(testbed.ttl() / 25).await;
     testbed.restore(&backup).await?;
     ensure_lease_remains(testbed, &holder)?;
 
-    // A client that has seen later tokens or revisions might notice the restore.
+    // Start a new worker, because a client that has seen tokens or revisions from after the backup might notice the
+    // restore.
     let next = testbed.spawn_worker(&[]).await?;
     contend_with_holder(testbed, &holder, &next).await
 }

@@ -17,14 +17,14 @@ pub(super) const SCENARIO: Scenario = Scenario {
 };
 
 async fn run(testbed: &Testbed) -> TrialResult {
-    // A record store keeps a lock for up to 4 s longer than its TTL.
+    // Jump 5 s further than the TTL, because a record store keeps a lock for up to 4 s longer than its TTL.
     let jump = testbed.ttl() + Duration::from_secs(5);
     if testbed.servers().all().is_empty() {
         return jump_on_the_host(testbed, jump).await;
     }
     let [holder, next] = testbed.workers().await?;
     let shared_server = split_into_overlapping_majorities(testbed, &holder, &next).await?;
-    // In a consensus group, the leader expires leases.
+    // In a consensus group, it is the leader that expires leases, so its clock is the one to change.
     let server = if testbed.servers().is_consensus_group() { testbed.leader().await? } else { shared_server };
     holder.acquire().await?;
     holder.read().await?;
@@ -34,7 +34,7 @@ async fn run(testbed: &Testbed) -> TrialResult {
     contend_with_holder(testbed, &holder, &next).await
 }
 
-/// Without a server, the clock is that of the clients.
+/// Runs the scenario for a deployment without servers, in which the clock that jumps is that of the clients' host.
 async fn jump_on_the_host(testbed: &Testbed, jump: Duration) -> TrialResult {
     let clock = WallClocks::new(1)?;
     let holder = testbed.spawn_worker(&clock.variables(0)).await?;

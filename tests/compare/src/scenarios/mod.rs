@@ -83,7 +83,8 @@ pub(crate) fn title(id: &str) -> &str {
     scenario(id).map_or(id, |scenario| scenario.title)
 }
 
-/// Restricts each worker to a bare majority of the servers, so that they share exactly one. Returns its index.
+/// Restricts each worker to a bare majority of the servers, so that the two majorities have exactly one server in
+/// common. Returns the index of that shared server.
 async fn split_into_overlapping_majorities(testbed: &Testbed, holder: &Worker, next: &Worker) -> TrialResult<usize> {
     let servers = testbed.server_count();
     let shared_server = servers / 2;
@@ -100,9 +101,11 @@ async fn split_into_overlapping_majorities(testbed: &Testbed, holder: &Worker, n
     Ok(shared_server)
 }
 
-/// Requests the lock, and continues without it if the service cannot confirm a grant.
+/// Makes `worker` request the lock, and waits briefly for the grant. If the service cannot confirm a grant in that
+/// time, the scenario continues while the acquire is still pending.
 async fn acquire_if_confirmed(testbed: &Testbed, worker: &Worker) -> TrialResult {
-    // Sentinel does not promote a replica that has been disconnected for much longer.
+    // Keep the wait short. Replication may be stopped during it, and Sentinel does not promote a replica that has been
+    // disconnected for much longer than this timeout.
     let timeout = (testbed.ttl() / 4).max(Duration::from_secs(1));
     let mut acquiring = worker.start_acquire().await?;
     acquiring.completes_within(timeout).await?;
@@ -117,11 +120,13 @@ async fn increment(worker: &Worker) -> TrialResult {
     worker.release().await
 }
 
-/// Fails if the lease of `holder` has expired during a recovery, since the trial could then show no second holder.
+/// Fails if the lease of `holder` expired while the servers were recovering. After that expiry, the trial could no
+/// longer show two concurrent holders.
 fn ensure_lease_remains(testbed: &Testbed, holder: &Worker) -> TrialResult {
-    // A holder of a lock file cannot be partitioned, so it may have been notified.
-    let is_partitioned = !testbed.servers().all().is_empty();
-    if is_partitioned && testbed.last_hold(holder).is_some_and(|hold| hold.end <= Clock::system().now()) {
+    // The check applies only to deployments with servers, where the holder is partitioned during the recovery. The
+    // holder of a lock file cannot be partitioned, so its hold may have ended because it was notified of the loss.
+    let has_servers = !testbed.servers().all().is_empty();
+    if has_servers && testbed.last_hold(holder).is_some_and(|hold| hold.end <= Clock::system().now()) {
         return Err(io::Error::other("the recovery outlasted the holder's lease; run fewer jobs").into());
     }
     Ok(())
@@ -130,9 +135,11 @@ fn ensure_lease_remains(testbed: &Testbed, holder: &Worker) -> TrialResult {
 /// Makes `next` request the lock. Both workers then write for as long as they consider themselves the holder.
 async fn contend_with_holder(testbed: &Testbed, holder: &Worker, next: &Worker) -> TrialResult {
     let mut acquiring = next.start_acquire().await?;
-    // Wait for more than a TTL, since an earlier release would hide a lock delay or takeover delay that is too short.
+    // Wait for more than a TTL before the holder releases the lock. An earlier release would hide a lock delay or
+    // takeover delay that is too short.
     let is_granted = acquiring.completes_within(testbed.ttl() * 5 / 4).await?;
-    // The holder writes only if its lease was valid at the second grant or, without such a grant, is valid now.
+    // The holder writes only if its lease was still valid when `next` was granted the lock. If `next` has not been
+    // granted the lock, the lease must be valid now.
     let lease_checked_at = match testbed.last_hold(next) {
         Some(hold) if is_granted => hold.granted,
         _ => Clock::system().now(),

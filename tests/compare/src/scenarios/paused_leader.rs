@@ -24,24 +24,29 @@ async fn run(testbed: &Testbed) -> TrialResult {
     let [holder, next] = testbed.workers().await?;
     holder.acquire().await?;
     let mut acquiring = next.start_acquire().await?;
-    // etcd's fault depends on a race, and does not follow every pause.
+    // Pause the leader up to three times. etcd revokes valid leases only if it hits a race, which does not happen after
+    // every pause.
     for _ in 0..3 {
         let Some(leader) = testbed.servers().elected_leader().await? else {
             // There are no elections, so an operator promotes the standby.
             testbed.pause_server(0)?;
             testbed.hand_over(&next).await?;
             testbed.resume_server(0)?;
-            // Wait until the grants that the new primary has received expire, and a lock delay has elapsed.
+            // Wait long enough for the grants that were replicated to the new primary to expire, and for a lock delay
+            // to elapse.
             acquiring.completes_within(testbed.ttl() * 5 / 2).await?;
             break;
         };
         testbed.pause_server(leader)?;
         testbed.sleep(testbed.ttl() * 9 / 8).await;
-        // A notification that arrives immediately could hide a second holder.
+        // Delay the responses to the holder. If it were notified of its loss immediately, the log might not show two
+        // concurrent holders.
         holder.network().set_flow(Direction::ToClient, Flow::Delay(Duration::from_millis(300)))?;
         testbed.resume_server(leader)?;
-        // etcd can lose the first revocations, and sends the others when those time out after 7 s.
-        if acquiring.completes_within(testbed.ttl()).await? {
+        // Wait for a whole TTL. The resumed etcd leader's first revocations can be lost, and it sends the remaining
+        // ones only when the first ones time out after 7 s.
+        let is_granted = acquiring.completes_within(testbed.ttl()).await?;
+        if is_granted {
             break;
         }
         holder.network().heal();

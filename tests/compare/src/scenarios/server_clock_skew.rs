@@ -35,14 +35,15 @@ pub(super) const RESTART_BEHIND: Scenario = Scenario {
 
 async fn fail_over_behind(testbed: &Testbed) -> TrialResult {
     let [first, next] = testbed.workers().await?;
-    // With the leader's clock ahead, that of any successor is behind it.
+    // Set the leader's clock ahead, so that the clock of any successor is behind the leader's.
     testbed.set_clock_offset(testbed.leader().await?, skew_seconds(testbed))?;
     increment(&first).await?;
     testbed.stop_replication().await?;
     acquire_if_confirmed(testbed, &first).await?;
     first.read().await?;
     first.release().await?;
-    // An acquire that was not confirmed is still pending.
+    // If the acquire above was not confirmed, it is still pending. Partition the worker, so that the new leader cannot
+    // grant it the lock.
     testbed.partition_during_recovery(&first)?;
     testbed.fail_over().await?;
 
@@ -51,7 +52,7 @@ async fn fail_over_behind(testbed: &Testbed) -> TrialResult {
 
 async fn fail_over_ahead(testbed: &Testbed) -> TrialResult {
     let [holder, next] = testbed.workers().await?;
-    // With the leader's clock behind, that of any successor is ahead of it.
+    // Set the leader's clock back, so that the clock of any successor is ahead of the leader's.
     testbed.set_clock_offset(testbed.leader().await?, -skew_seconds(testbed))?;
     holder.acquire().await?;
     holder.read().await?;

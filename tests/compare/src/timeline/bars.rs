@@ -29,7 +29,8 @@ pub(super) struct Bar {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BarKind {
     Waiting,
-    /// The worker with this number holds the lock, in its own view or in that of the service.
+    /// The worker with this number holds the lock. In a worker's lane this is the worker's own view, and in the
+    /// service's lane it is the service's view.
     HeldBy(u32),
     /// The service reports a holder that matches no worker's grant.
     HeldByUnknown,
@@ -115,12 +116,14 @@ struct Observation {
     holder: Option<BarKind>,
 }
 
-/// Returns the holders as the service sees them, from its responses to the workers and to the observer.
+/// Returns the bars that show who held the lock according to the service. They are derived from the service's responses
+/// to the workers and to the observer.
 fn service(trace: &Trace<'_>, end: BootTime) -> Vec<Bar> {
     let responses = grants_and_releases(trace);
     let mut observations = Vec::new();
     for probe in trace.history.probes() {
-        // A probe that is concurrent with a grant or a release may return the old state or the new one.
+        // Skip a probe that is concurrent with a grant or a release, because it may return either the old state or the
+        // new one.
         let is_ambiguous = responses.iter().any(|response| probe.sent < response.at && response.at < probe.answered);
         if !is_ambiguous {
             observations.push(Observation { at: probe.sent, holder: probed_holder(trace, probe) });

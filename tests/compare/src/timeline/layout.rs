@@ -5,7 +5,7 @@ use super::bars::{Bar, Lane};
 use super::moments::Moment;
 use crate::trial_log::Fence;
 
-/// The width of a timeline, which fits a phone. All lengths are in pixels.
+/// The width of a timeline, chosen to fit the screen of a phone. All lengths are in pixels.
 pub(super) const WIDTH: f64 = 360.0;
 
 /// The space for the column headings, above the lanes.
@@ -19,11 +19,13 @@ const FIRST_LANE: f64 = 47.0;
 const LETTER_WIDTH: f64 = 6.2;
 const BOLD_LETTER_WIDTH: f64 = 7.6;
 
-/// How much the gap between two rows grows when ten times as much time passes.
+/// How much the gap between two rows grows with each tenfold increase in the time between their events.
 const GAP_PER_DECADE: f64 = 7.0;
 
-/// The columns and rows of a timeline. The vertical axis is not to scale, because the decisive events may be a
-/// millisecond apart: each row is as high as its text needs.
+/// The columns and rows of a timeline.
+///
+/// Each row is as high as its text needs. The vertical axis is not to scale, because the decisive events may be only a
+/// millisecond apart.
 #[derive(Debug)]
 pub(super) struct Layout {
     pub(super) lanes: Vec<Lane>,
@@ -110,7 +112,8 @@ pub(crate) fn round_to_tenth(length: f64) -> f64 {
     (length * 10.0).round() / 10.0
 }
 
-/// Returns the columns of the counters that were accessed. Neighbors with identical accesses share a column.
+/// Returns the columns of the counters that were accessed. Counters with adjacent fencing modes share a column if their
+/// accesses were identical.
 fn resources(moments: &[Moment]) -> Vec<ResourceColumn> {
     const UNFENCED: ResourceColumn = ResourceColumn { heading: "resource", fence: Fence::None };
     const WRITE_FENCED: ResourceColumn = ResourceColumn { heading: "write-fenced", fence: Fence::Writes };

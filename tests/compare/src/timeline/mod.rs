@@ -3,7 +3,8 @@
 //! The log is reduced to [moments], which become rows of text, and to [bars] for states that last. The [layout] assigns
 //! coordinates to both, and [svg] renders them.
 //!
-//! A timeline has to be understandable without other text. For the paused holder, it answers these questions:
+//! A timeline has to be understandable without other text. For example, the timeline of the scenario "paused holder"
+//! answers these questions:
 //!
 //! | Question | Answer |
 //! | --- | --- |
@@ -30,10 +31,11 @@ pub(crate) use svg::{draw, draw_standalone};
 /// The style sheet that a page with timelines needs.
 pub(crate) const STYLE: &str = include_str!("timeline.css");
 
-/// Larger tokens are derived from a clock, and are too long to compare by eye.
+/// The largest token that a timeline shows unchanged. Larger tokens are derived from a clock, and are too long to
+/// compare by eye.
 const MAX_TOKEN_SHOWN: u64 = 99_999;
 
-/// A trial's log for one lock, sorted by kind of event, and its verdict.
+/// A trial's log for one lock, grouped by kind of event, together with the trial's verdict.
 struct Trace<'a> {
     history: History,
     holds: Vec<Hold>,
@@ -65,7 +67,8 @@ impl<'a> Trace<'a> {
         last_change.is_some_and(|event| event.became == Became::Stopped)
     }
 
-    /// Returns the number that is shown for `token`. If the trial has long tokens, that is its rank among them.
+    /// Returns the number that the timeline shows for `token`. If any token of the trial exceeds `MAX_TOKEN_SHOWN`,
+    /// that number is the rank of `token` among the trial's tokens. Otherwise it is the token itself.
     fn display_token(&self, token: FencingToken) -> u64 {
         let tokens: BTreeSet<_> = self.holds.iter().map(|hold| hold.token).collect();
         match tokens.last() {

@@ -1,4 +1,4 @@
-//! Describes the events of a trial, one row of the timeline each.
+//! Describes the events of a trial. Each event becomes one row of the timeline.
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::bars::Lane;
 use crate::rule::Rule;
 use crate::trial_log::{Access, Effect, Fault, Fence, Line, worker_of};
 
-/// A shorter wait for the lock gets no row.
+/// A wait for the lock gets a row only if it lasts at least this long.
 const MIN_WAIT_SHOWN: Duration = Duration::from_millis(100);
 
 /// A row of the timeline.
@@ -52,8 +52,8 @@ fn faults(trace: &Trace<'_>) -> Vec<Moment> {
     let mut states: HashMap<&str, &str> = HashMap::new();
     let mut moments = Vec::new();
     for Fault { at, of: component, state } in &trace.faults {
-        let previous = states.insert(component, state).unwrap_or(Fault::WORKS);
-        if previous != state {
+        let previous_state = states.insert(component, state).unwrap_or(Fault::WORKS);
+        if previous_state != state {
             let change = if state == Fault::WORKS { "recovers" } else { state.as_str() };
             moments.push(Moment::new(*at, Lane::Faults, format!("{} {change}.", capitalize(component))));
         }
@@ -72,7 +72,7 @@ fn processes(trace: &Trace<'_>) -> Vec<Moment> {
     let moments = trace.history.processes().iter().filter_map(|event| {
         let became = match event.became {
             Became::Stopped => "is paused",
-            Became::Running if is_about_to_write(trace, event) => "resumes and writes",
+            Became::Running if resumes_with_stale_write(trace, event) => "resumes and writes",
             Became::Running => "resumes",
             Became::Dead => "is killed",
             _ => return None,
@@ -84,7 +84,7 @@ fn processes(trace: &Trace<'_>) -> Vec<Moment> {
 }
 
 /// Returns whether the worker's first access after resuming is a stale write.
-fn is_about_to_write(trace: &Trace<'_>, resumption: &ProcessEvent) -> bool {
+fn resumes_with_stale_write(trace: &Trace<'_>, resumption: &ProcessEvent) -> bool {
     let next =
         trace.effects.iter().find(|effect| worker_of(effect.op) == resumption.process && resumption.at < effect.at);
     next.is_some_and(|effect| is_write(effect) && is_stale(trace, effect))
@@ -165,7 +165,8 @@ fn grant(trace: &Trace<'_>, event: &Event, token: FencingToken) -> Moment {
     Moment { is_violation: is_bad_token || other.is_some(), ..moment }
 }
 
-/// Describes the reads and writes. A worker applies each to all counters in turn, and those effects share a row.
+/// Describes the reads and writes. A worker applies each operation to all counters in turn, and the effects of one
+/// operation share a row.
 fn resource_operations(trace: &Trace<'_>) -> Vec<Moment> {
     let mut groups: Vec<Vec<&Effect>> = Vec::new();
     for effect in &trace.effects {
@@ -219,7 +220,8 @@ fn describe_operation(trace: &Trace<'_>, effects: &[&Effect]) -> Moment {
         moment.text += " The fenced resource rejects it.";
     }
 
-    // Name only the strongest fencing mode that lost an update. The effects are ordered from the weakest mode.
+    // Name only the strongest fencing mode that lost an update. `breaches` is ordered from the weakest mode to the
+    // strongest, so search it from the end.
     for breach in breaches.iter().rev() {
         let Rule::NoLostUpdate(fence) = breach.rule else { continue };
         let condition = match fence {

@@ -28,12 +28,13 @@ fn svg(title: &str, lines: &[Line], style: &Markup) -> Markup {
     }
     let begin = moments[0].at;
     let end = moments[moments.len() - 1].at;
-    let time = |at: BootTime| {
+    let format_time = |at: BootTime| {
         let seconds = at.since(begin).as_secs_f64();
         // The column has room for five characters.
         if seconds < 99.99 { format!("{seconds:.2}") } else { format!("{seconds:.1}") }
     };
-    let alt_text: Vec<_> = moments.iter().map(|moment| format!("{} s: {}", time(moment.at), moment.text)).collect();
+    let alt_text: Vec<_> =
+        moments.iter().map(|moment| format!("{} s: {}", format_time(moment.at), moment.text)).collect();
     let bars = bars::collect(&trace, end);
     let layout = Layout::new(moments, &bars);
     let height = layout.height.ceil();
@@ -55,9 +56,9 @@ fn svg(title: &str, lines: &[Line], style: &Markup) -> Markup {
                 line.extended x1=(x - 6.0) x2=(x + 6.0) y1=(y) y2=(y) {}
             }
             @for (number, row) in layout.rows.iter().enumerate() {
-                @let now = time(row.moment.at);
-                @if number == 0 || time(layout.rows[number - 1].moment.at) != now {
-                    text.time x="30" y=(row.y + 4.0) { (now) }
+                @let timestamp = format_time(row.moment.at);
+                @if number == 0 || format_time(layout.rows[number - 1].moment.at) != timestamp {
+                    text.time x="30" y=(row.y + 4.0) { (timestamp) }
                 }
                 (draw_row(&layout, row))
             }

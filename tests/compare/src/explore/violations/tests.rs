@@ -30,13 +30,13 @@ fn effect(worker: u64, seconds: u64, fence: Fence, deed: Access) -> Vec<Line> {
     vec![Line::Effect(Effect { at: at(seconds), name: "a".parse().unwrap(), fence, op: worker << 32, deed })]
 }
 
-/// Servers 0 and 1 count as primaries, and server 2 as a replica.
+/// Returns a fault that lasts between the given seconds. Servers 0 and 1 count as primaries, and server 2 as a replica.
 fn incident(fault: Fault, target: usize, [from, until]: [u64; 2]) -> Incident {
     let injected = Injected { target, was_primary: target < 2, description: String::new() };
     Incident { step: Step { start: 0.0, duration: 0.0, fault }, injected, span: Span::new(at(from), at(until)) }
 }
 
-/// A round on three servers, with a promotion at these seconds.
+/// Returns a round on three servers. `promotions` lists the seconds at which server 1 is promoted.
 fn round(url: &str, lines: &[Vec<Line>], incidents: &[Incident], promotions: &[u64]) -> Round {
     let topology = Topology { servers: 3, data_servers: 3, waits_for_all_replicas: url.contains("replicas=2") };
     let mut roles = Roles::default();
@@ -59,7 +59,7 @@ fn found(round: &Round) -> Vec<(Kind, Option<Hazard>)> {
     violations(round).iter().map(|violation| (violation.kind, violation.cause)).collect()
 }
 
-/// Returns the cause of two holders from second 24, of which the first has had the lock since second 20.
+/// Returns the cause that is found for two overlapping holds: one from second 20 to 25, and one from second 24 to 26.
 fn cause_of_overlap(url: &str, incidents: &[Incident], promotions: &[u64]) -> Option<Hazard> {
     let found = found(&round(url, &[hold(1, 1, [20, 25]), hold(2, 2, [24, 26])], incidents, promotions));
     let [(Kind::TwoHolders, cause)] = found[..] else { panic!("{found:?}") };
