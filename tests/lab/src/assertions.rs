@@ -4,13 +4,13 @@ use std::time::Duration;
 use lock_core::{Attempt, Backend, Claim, Error, Finding, Grant};
 use tokio::time::timeout;
 
-/// The timeout of [`soon`]: 60 s, which a working service does not reach even on a busy machine.
+/// The timeout of [`soon`]: 60 s. A working service responds well within that time, even on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The TTL of a lock that does not set one: 30 s.
 pub const USUAL_TTL: Duration = Duration::from_secs(30);
 
-/// Acquires a free lock and stores the token and place in `claim`, as a client would.
+/// Acquires a free lock, and stores the grant's `token` and `place` in `claim`, as a client would.
 ///
 /// # Panics
 ///
@@ -26,7 +26,8 @@ pub async fn acquires(backend: &dyn Backend, claim: &mut Claim) -> Grant {
     }
 }
 
-/// Asserts that an attempt to acquire a held lock is refused, and stores the place in `claim`, as a client would.
+/// Asserts that an attempt to acquire a held lock is refused. Stores the response's `place` in `claim`, as a client
+/// would.
 ///
 /// # Panics
 ///

@@ -6,8 +6,8 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 
 /// Writes TLS test certificates to `directory`.
 ///
-/// `ca.pem` is a self-signed CA certificate, with the key `ca.key`. `cert.pem` and `key.pem` are a certificate signed
-/// by that CA and its key, usable by a server at 127.0.0.1 or by a client.
+/// `ca.pem` is a self-signed CA certificate, and `ca.key` is its key. `cert.pem` is a certificate that the CA has
+/// signed, and `key.pem` is its key. Both a server at 127.0.0.1 and a client can use `cert.pem`.
 ///
 /// # Errors
 ///

@@ -5,7 +5,7 @@ use tempfile::TempDir;
 use crate::kubernetes::{api_server, start_proxy, url, wait_until_ready, write_files};
 use crate::{PeerNetwork, Server, ServerError};
 
-/// Two Kubernetes API servers on three etcd members.
+/// Two Kubernetes API servers that share an etcd cluster of three members.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct ControlPlane {
@@ -39,7 +39,7 @@ impl ControlPlane {
         Ok(Self { servers: [first, second, one, two, three], proxies, network, files })
     }
 
-    /// Waits until an API server that has restarted is ready.
+    /// Waits until the API server with the index `api_server` is ready after a restart.
     ///
     /// # Errors
     ///
@@ -48,7 +48,8 @@ impl ControlPlane {
         wait_until_ready(&self.proxies[api_server]).await
     }
 
-    /// Returns the administrator's lock URL for an API server, with TLS and without a proxy.
+    /// Returns the administrator's lock URL for the API server at `address`. The URL uses TLS, and bypasses
+    /// `kubectl proxy`.
     pub fn url(&self, address: SocketAddr) -> String {
         url(&self.files, address, "default", "admin")
     }

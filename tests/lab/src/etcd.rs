@@ -28,7 +28,7 @@ pub fn etcd<const SERVERS: usize>(clients: [Port; SERVERS], peers: [Port; SERVER
             .with_args(["--listen-client-urls", &url, "--advertise-client-urls", &url])
             .with_args(["--listen-peer-urls", &peer_url, "--initial-advertise-peer-urls", &peer_url])
             .with_args(["--initial-cluster", &cluster, "--initial-cluster-token", &cluster])
-            // A member listens before the cluster has a leader.
+            // A member listens before the cluster has a leader, so an open port does not show that it is ready.
             .with_probe(Probe::new("GET /health HTTP/1.0\r\n\r\n", "\"health\":\"true\""))
     })
 }

@@ -2,15 +2,15 @@ use std::env;
 
 /// A group of slow tests that only `scripts/test --full` runs.
 ///
-/// The names of its tests start with a tag such as `[interop]`, by which the script selects them. They run only if
-/// `LOCK_TEST_FULL` is set.
+/// The name of each test in the group starts with a tag such as `[interop]`, by which the script selects it. These
+/// tests run only if `LOCK_TEST_FULL` is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Extra(&'static str);
 
 impl Extra {
     /// Tests that need a browser.
     pub const BROWSER: Self = Self("browser");
-    /// Tests that keep many clients on etcd and ZooKeeper with their default timing.
+    /// Tests that run many clients against etcd and ZooKeeper servers with the default timing settings.
     pub const DEFAULTS: Self = Self("defaults");
     /// Tests that need Java clients, Python clients or Consul.
     pub const INTEROP: Self = Self("interop");
@@ -20,13 +20,13 @@ impl Extra {
     pub const MATRIX: Self = Self("matrix");
     /// Tests that migrate between several services.
     pub const MIGRATION: Self = Self("migration");
-    /// Tests that need MySQL or MariaDB for minutes, or several servers.
+    /// Tests that need several MySQL or MariaDB servers, or that run on one for minutes.
     pub const MYSQL: Self = Self("mysql");
     /// Tests that need PgBouncer.
     pub const POSTGRES: Self = Self("postgres");
     /// Tests that need the lockctl of an earlier release.
     pub const RELEASES: Self = Self("releases");
-    /// Tests that need SeaweedFS, or MinIO for minutes.
+    /// Tests that need SeaweedFS, or that run on MinIO for minutes.
     pub const S3: Self = Self("s3");
     /// Tests that need nothing beyond the set-up of CI, but use too much CPU time to run on every change.
     pub const SLOW: Self = Self("slow");
@@ -51,7 +51,8 @@ impl Extra {
         tests.into_iter().map(move |(name, test)| (&*self.tag(name).leak(), test))
     }
 
-    /// Returns why this run skips the test `name`, if it does. Only groups that the script knows can be skipped.
+    /// Returns the reason to skip the test `name`, or `None` if the test should run. A test is skipped only if its tag
+    /// is that of a group listed here, which are the groups that `scripts/test` knows.
     pub(crate) fn reason_to_skip(name: &str) -> Option<String> {
         let groups = [
             Self::BROWSER,

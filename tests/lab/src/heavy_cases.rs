@@ -17,8 +17,10 @@ const HEAVY_GROUPS: [&str; 11] = [
     "stress::",
 ];
 
-/// Restarts this program with arguments that skip the busiest groups of the conformance suite, unless it has them. The
-/// suite takes filters only from the command line.
+/// Restarts this program with `--skip` arguments for the conformance groups that use the most CPU time. Does nothing if
+/// the program already has those arguments.
+///
+/// The restart is necessary because the suite reads its filters only from the command line.
 pub fn skip_heavy_cases() {
     let has_restarted = env::args().any(|argument| argument == HEAVY_GROUPS[0]);
     if has_restarted {

@@ -74,19 +74,22 @@ impl Kubernetes {
 
     /// Returns the path of the file `name` in the credentials directory.
     ///
-    /// The directory holds the administrator's `kubeconfig`, whose context is `prod`, and the files of
-    /// [`write_certificates`]. The server accepts `cert.pem` as a client certificate.
+    /// The directory holds the administrator's `kubeconfig`, whose context is `prod`. It also holds the files that
+    /// [`write_certificates`] creates. The API server accepts `cert.pem` as a client certificate.
     pub fn file(&self, name: &str) -> PathBuf {
         self.files.path().join(name)
     }
 
-    /// Returns the lock URL for a client that reaches the server at `address`, with the token in `USER.token`. The user
-    /// is `admin`, or the name of a namespace from [`create_namespace`](Self::create_namespace).
+    /// Returns the lock URL for a client that reaches the API server at `address`.
+    ///
+    /// `user` is either `admin` or the name of a namespace from [`create_namespace`](Self::create_namespace). The
+    /// client authenticates with the token in the file `<user>.token`.
     pub fn url(&self, address: SocketAddr, namespace: &str, user: &str) -> String {
         url(&self.files, address, namespace, user)
     }
 
-    /// Creates a namespace with the objects in `manifest`, and writes a token of its service account `locks`.
+    /// Creates a namespace with the objects in `manifest`. Writes a token for the namespace's service account `locks`
+    /// to the file `<name>.token`.
     ///
     /// # Panics
     ///
@@ -98,11 +101,11 @@ impl Kubernetes {
         fs::write(self.file(&format!("{name}.token")), token).expect("cannot write the token");
     }
 
-    /// Runs kubectl as the administrator, with arguments that are separated by spaces, and returns its output.
+    /// Runs kubectl as the administrator, and returns its stdout. `args` is split at spaces, and `input` goes to stdin.
     ///
     /// # Panics
     ///
-    /// Panics if it fails.
+    /// Panics if kubectl fails.
     pub fn kubectl(&self, args: &str, input: &str) -> String {
         let mut command = Command::new(KUBECTL.name);
         command.args(args.split(' ')).arg("--request-timeout=60s").env("KUBECONFIG", self.file("kubeconfig"));
@@ -114,7 +117,8 @@ impl Kubernetes {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// Sends JSON as the administrator, and returns the status and body of the response. A PATCH is a merge patch.
+    /// Sends a request with a JSON body as the administrator, and returns the status and body of the response. The body
+    /// of a PATCH request is sent as a JSON merge patch.
     ///
     /// # Panics
     ///
@@ -158,7 +162,7 @@ pub(crate) fn url(files: &TempDir, address: SocketAddr, namespace: &str, user: &
     format!("kubernetes://{namespace}?server=https://{address}&ca={files}/ca.pem&password_file={files}/{user}.token")
 }
 
-/// Writes a kubeconfig with this `name`, and starts a `kubectl proxy` with it.
+/// Writes a kubeconfig to the file `name` in `files`, and starts a `kubectl proxy` that uses it.
 pub(crate) async fn start_proxy(api_server: &Server, files: &TempDir, name: &str) -> Result<Server, ServerError> {
     let path = files.path().join(name);
     fs::write(&path, kubeconfig(api_server.address())).map_err(write_error)?;
@@ -185,11 +189,11 @@ pub(crate) async fn wait_until_ready(proxy: &Server) -> Result<(), ServerError> 
 }
 
 pub(crate) fn api_server(port: Port, etcd: &[SocketAddr], files: &TempDir) -> Setup {
-    let etcd = Vec::from_iter(etcd.iter().map(|member| format!("http://{member}"))).join(",");
+    let etcd_urls = Vec::from_iter(etcd.iter().map(|member| format!("http://{member}"))).join(",");
     let address = port.address();
     let file = |option: &str, name: &str| format!("--{option}={}", files.path().join(name).display());
     Setup::new(KUBE_APISERVER, port)
-        .with_args([format!("--etcd-servers={etcd}"), format!("--secure-port={}", address.port())])
+        .with_args([format!("--etcd-servers={etcd_urls}"), format!("--secure-port={}", address.port())])
         .with_args(["--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none"])
         .with_args(["--service-cluster-ip-range=127.1.0.0/24", "--authorization-mode=RBAC", "--token-auth-file=users"])
         .with_args([file("tls-cert-file", "cert.pem"), file("tls-private-key-file", "key.pem")])

@@ -1,8 +1,10 @@
 //! Test servers and fault injection for lock backends.
 //!
 //! - [`Server`] runs a server process on a free port in a temporary directory. It can be stopped, killed and restarted,
-//!   and is terminated however the test ends. A [`Setup`], such as [`redis()`], describes what to run.
-//! - [`SentinelGroup`] runs a Redis primary with two replicas and three sentinels, and [`RedisCluster`] a cluster.
+//!   and is terminated no matter how the test ends. A [`Setup`] describes what to run. Functions such as [`redis()`]
+//!   return one.
+//! - [`SentinelGroup`] runs a Redis primary with two replicas and three sentinels.
+//! - [`RedisCluster`] runs a Redis Cluster.
 //! - [`Kubernetes`] runs an API server on its own etcd.
 //! - [`Relay`] is a TCP proxy that delays, holds or drops traffic, resets or refuses connections, and counts bytes.
 //!   [`link()`] adapts it to the conformance suite's network hook. Both are from `lock_conformance::relay`.
@@ -10,7 +12,7 @@
 //! - [`WallClocks`] changes the wall clock of running servers.
 //! - [`write_certificates()`] generates certificates for TLS tests.
 //! - [`acquires`] and [`is_refused`] call a backend and assert the result. [`soon`] adds a timeout to a future.
-//! - [`run_tests`] runs tests that need a server binary, and reports them as ignored if it is not installed.
+//! - [`run_tests`] runs tests that need a server binary, and reports them as ignored if the binary is not installed.
 //! - [`Extra`] marks the slow tests that only `scripts/test --full` runs.
 //!
 //! Servers and relays listen only on 127.0.0.1. The crate requires Linux, because it relies on `/proc`, `setpriv` and

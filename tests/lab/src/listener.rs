@@ -13,15 +13,16 @@ pub(crate) fn is_listening(process: u32, port: u16) -> bool {
 
 /// Returns the inode of the listening socket that occupies a port of 127.0.0.1.
 fn find_listener(port: u16) -> Option<u64> {
-    // The kernel generates the lines on demand, listening sockets first. Reading lazily skips thousands of lines.
+    // The kernel generates the lines on demand, and lists listening sockets first. Reading lazily and stopping at the
+    // first match therefore avoids thousands of lines.
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"].into_iter().filter_map(|table| File::open(table).ok());
     tables
         .flat_map(|table| BufReader::new(table).lines().map_while(Result::ok))
         .find_map(|line| listener_inode(&line, port))
 }
 
-/// Returns the inode of the socket in a line of `/proc/net/tcp` (proc(5)), if it listens on `port` of 127.0.0.1 or of
-/// all addresses.
+/// Parses a line of `/proc/net/tcp` (see proc(5)). Returns the socket's inode if the socket listens on `port`, either
+/// on 127.0.0.1 or on all addresses.
 fn listener_inode(line: &str, port: u16) -> Option<u64> {
     let fields: Vec<_> = line.split_ascii_whitespace().collect();
     let [_slot, local, _remote, state, _queues, _timer, _retransmits, _uid, _timeout, inode, ..] = fields[..] else {

@@ -18,12 +18,14 @@ pub fn minio(port: Port) -> Setup {
         .with_env("MINIO_ROOT_PASSWORD", secret_key)
         .with_env("MINIO_BROWSER", "off")
         .with_env("MINIO_UPDATE", "off")
-        // A directory is a bucket, but a plain file in it is not an object.
+        // MinIO treats the directory `shop` as a bucket. It does not treat a plain file as an object, so the bucket is
+        // empty despite `.keep`.
         .with_file("data/shop/.keep", "")
         .with_probe(Probe::new("GET /minio/health/cluster HTTP/1.0\r\nHost: localhost\r\n\r\n", "200 OK"))
 }
 
-/// Returns the administrator's lock URL for a prefix in the bucket of [`minio()`], which it reaches at `address`.
+/// Returns the administrator's lock URL for `prefix` in the bucket of [`minio()`]. The client reaches the server at
+/// `address`.
 pub fn minio_url(address: SocketAddr, prefix: &str) -> String {
     let (access_key, secret_key) = MINIO_KEYS;
     format!("s3://{access_key}:{secret_key}@shop/{prefix}?endpoint=http://{address}")

@@ -10,8 +10,10 @@ pub const MARIADB: Program = Program { name: "/usr/sbin/mariadbd", package: "mar
 
 /// Initializes the data directory if there is none, and executes the server. `$0` is the path of MariaDB.
 ///
-/// The initialization takes seconds, so its result is cached for each user and each installation. A server deletes the
-/// temporary files of others when it starts, so each has its own directory.
+/// The initialization takes seconds, so its result is cached for each user and each installation.
+///
+/// Each server gets its own `TMPDIR`, because a server that starts would delete the temporary files of other servers in
+/// a shared one.
 const LAUNCH: &str = r#"
     server=${LOCK_TEST_MYSQLD:-$0}
     cache=${TMPDIR:-/tmp}/lock-lab-mysql-$(id -u)-$(stat -c %d-%i-%Y "$server").tar
@@ -35,15 +37,15 @@ const LAUNCH: &str = r#"
 
 /// Returns the setup for a MariaDB server, or for the MySQL server whose path is in `LOCK_TEST_MYSQLD`.
 ///
-/// It has the default settings except for a smaller redo log, the empty database `shop`, the user `root` without a
-/// password, and the Unix socket `mysql.sock` in its directory.
+/// The server has the default settings, except for a smaller redo log. It has the empty database `shop`, and the user
+/// `root` without a password. Its Unix socket is `mysql.sock` in its directory.
 pub fn mysql(port: Port) -> Setup {
     let number = port.number();
     let mut setup = Setup::new(MARIADB, port)
         .with_args([format!("--port={number}"), format!("--server-id={number}")])
         .with_args(["--bind-address=127.0.0.1"])
         .with_file("init.sql", "SET sql_log_bin = 0;\nCREATE DATABASE IF NOT EXISTS shop;\n")
-        // The greeting names an authentication method.
+        // The server sends a greeting first. It names an authentication method, such as `mysql_native_password`.
         .with_probe(Probe::new("", "_password"));
     setup.launcher = Some(LAUNCH.into());
     setup
@@ -53,7 +55,7 @@ pub fn mysql(port: Port) -> Setup {
 ///
 /// # Errors
 ///
-/// If the `mariadb` client is not installed, or a statement fails.
+/// Returns an error if the `mariadb` client is not installed, or if a statement fails.
 pub async fn mysql_query(address: SocketAddr, sql: &str) -> io::Result<String> {
     let options = format!("--no-defaults --skip-ssl -BN -uroot -h{} -P{} shop -e", address.ip(), address.port());
     let output = Command::new("mariadb").args(options.split(' ')).arg(sql).kill_on_drop(true).output().await?;

@@ -7,15 +7,17 @@ use std::thread;
 
 use crate::{Program, ServerError};
 
-/// From util-linux, which Debian always has.
+/// Requests the parent-death signal. It is part of util-linux, which is always installed on Debian.
 const SETPRIV: Program = Program { name: "setpriv", package: "util-linux" };
 
-/// Runs the program only if the shell's parent is still this process, whose ID is `$0`. If this process exited before
-/// `setpriv` requested the parent-death signal, the signal would never arrive.
+/// A shell script that runs the program only if the shell's parent is still this process, whose ID is `$0`.
+///
+/// The check closes a race: if this process exited before `setpriv` requested the parent-death signal, the signal would
+/// never arrive.
 const IF_PARENT_LIVES: &str = r#"[ "$PPID" = "$0" ] && exec "$@""#;
 
-/// Returns a command that runs `program` as a child that the kernel kills when this process exits for any reason. The
-/// child's process ID is that of the program. Start the command with [`spawn`].
+/// Returns a command that runs `program` as a child process. The kernel kills the child when this process exits for any
+/// reason. The wrappers use `exec`, so the program keeps the child's process ID. Start the command with [`spawn`].
 pub(crate) fn command(program: &Path) -> Result<Command, ServerError> {
     let mut command = Command::new(SETPRIV.find()?);
     command.args(["--pdeathsig", "KILL", "--", "sh", "-c", IF_PARENT_LIVES]);
@@ -25,8 +27,8 @@ pub(crate) fn command(program: &Path) -> Result<Command, ServerError> {
 
 /// Starts a command from a thread that lives as long as this process.
 ///
-/// The kernel sends the parent-death signal when the *thread* that started the child exits (prctl(2),
-/// `PR_SET_PDEATHSIG`), and a server may have to outlive a test's thread.
+/// The kernel sends the parent-death signal when the *thread* that started the child exits (see `PR_SET_PDEATHSIG` in
+/// prctl(2)). A test's own thread is unsuitable, because a server may have to outlive that thread.
 pub(crate) fn spawn(command: Command) -> io::Result<Child> {
     static SPAWNER: LazyLock<mpsc::Sender<SpawnRequest>> = LazyLock::new(start_spawner_thread);
 

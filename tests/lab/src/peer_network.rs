@@ -1,7 +1,7 @@
-//! The network among three servers, from which one can be partitioned.
+//! The network among three servers. A test can partition one server from the other two.
 //!
-//! All servers share one configuration, so a relay in front of a port cannot tell who connects. Instead, each server
-//! reaches the others through its own SOCKS5 proxy.
+//! All servers share one configuration, so they all reach a given peer at the same port. A relay in front of that port
+//! could not tell which server is connecting. Instead, each server reaches the others through its own SOCKS5 proxy.
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -31,7 +31,7 @@ struct Peer {
     address: SocketAddr,
 }
 
-/// The network among three etcd members or ZooKeeper servers, from which one can be partitioned.
+/// The network among three etcd members or ZooKeeper servers. A test can partition one server from the other two.
 ///
 /// It runs as tasks on the runtime that created it. Dropping it closes its connections.
 #[derive(Debug)]
@@ -39,6 +39,7 @@ struct Peer {
 pub struct PeerNetwork {
     /// The proxy of each server.
     proxies: [Port; 3],
+    /// The index of the server that is partitioned, if any.
     partitioned: watch::Sender<Option<usize>>,
     _accepting: JoinSet<()>,
 }
@@ -52,7 +53,8 @@ impl PeerNetwork {
     pub async fn etcd(customize: impl Fn(Setup, usize) -> Setup) -> Result<(Self, [Server; 3]), ServerError> {
         let peers = reserve_ports()?;
         let network = Self::new(&[&peers])?;
-        // Go bypasses the proxy for loopback addresses. The proxy ignores the name.
+        // Go bypasses a proxy for loopback addresses, so the peer URLs use a made-up host name. The proxy ignores that
+        // name, and selects the peer by its port.
         let urls = peers.each_ref().map(|port| format!("http://peer.invalid:{}", port.number()));
         let cluster = urls.each_ref().map(|url| format!("{url}={url}")).join(",");
         let servers = Server::start_together(|clients| {
@@ -92,7 +94,8 @@ impl PeerNetwork {
         Ok((network, servers))
     }
 
-    /// Each element of `peer_ports` has one port of each server.
+    /// Starts the proxies. `peer_ports` has an array for each kind of port, such as election ports. Each array is
+    /// indexed by server.
     fn new(peer_ports: &[&[Port; 3]]) -> Result<Self, ServerError> {
         let mut peers = Vec::new();
         for one_per_server in peer_ports {
@@ -120,7 +123,7 @@ impl PeerNetwork {
         Ok(Self { proxies, partitioned, _accepting: accepting })
     }
 
-    /// Silently blocks the traffic between `server` and the others. Clients still reach it.
+    /// Silently blocks the traffic between `server` and the other servers. Clients can still reach `server`.
     pub fn partition(&self, server: usize) {
         self.partitioned.send_replace(Some(server));
     }
@@ -156,7 +159,8 @@ async fn skip_bytes(client: &mut TcpStream, count: u8) -> io::Result<()> {
     client.read_exact(&mut vec![0; count.into()]).await.map(drop)
 }
 
-/// Serves one connection of the server `from`, as in RFC 1928. The port alone selects the peer.
+/// Serves one SOCKS5 connection (RFC 1928) that the server with the index `from` has opened. The requested port alone
+/// selects the peer.
 async fn proxy(
     mut client: TcpStream,
     from: usize,

@@ -1,4 +1,5 @@
-//! A proxy in front of a sentinel or a cluster node, which replaces the ports that it reports with those of relays.
+//! A proxy in front of a sentinel or a cluster node. In the server's responses, it replaces the ports of Redis servers
+//! with the ports of their relays.
 use std::io;
 use std::net::SocketAddr;
 
@@ -44,6 +45,7 @@ async fn forward_responses(
 ) -> io::Result<()> {
     let mut responses = BufReader::new(responses);
     let mut output = Vec::new();
+    // Whether the previous value was a host address.
     let mut follows_host = false;
     loop {
         let mut line = String::new();
@@ -75,7 +77,8 @@ async fn forward_responses(
     }
 }
 
-/// Returns how many bytes follow `line`, if it is the header of a bulk string or a verbatim string.
+/// Returns the length of the payload after `line`, including its line ending. Returns `None` unless `line` is the
+/// header of a bulk string or a verbatim string.
 fn payload_length(line: &str) -> Option<usize> {
     let length: usize = line.strip_prefix(['$', '='])?.trim_end().parse().ok()?;
     Some(length + "\r\n".len())
@@ -89,7 +92,7 @@ fn replace_port_after_colon(line: &mut String, ports: &[PortMapping]) {
     }
 }
 
-/// Returns the replacement for `text`, if that is a reported port followed by a line ending.
+/// Returns the replacement port if `text` consists of a reported port and a line ending.
 fn replacement(ports: &[PortMapping], text: &[u8]) -> Option<String> {
     let mapping = ports.iter().find(|mapping| format!("{}\r\n", mapping.reported).as_bytes() == text)?;
     Some(mapping.replacement.to_string())

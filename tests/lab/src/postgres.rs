@@ -25,7 +25,8 @@ const AS_ORDINARY_USER: &str = r#"
     find . -maxdepth 1 -name '*.key' -exec chmod 600 {} +
 "#;
 
-/// `initdb` takes a second, so its result is cached for each user and each installation.
+/// Creates the data directory if there is none. `initdb` takes a second, so its result is cached for each user and each
+/// installation.
 const INITIALIZE: &str = r#"
     bin=$(dirname "$(realpath "$0")")
     cache=${TMPDIR:-/tmp}/lock-lab-initdb-$(id -u)-$(stat -c %d-%i-%Y "$bin/postgres").tar
@@ -51,9 +52,12 @@ host all all 127.0.0.0/8 scram-sha-256
 
 /// Returns the setup for a PostgreSQL server. Arguments added later override the defaults.
 ///
-/// The superuser `postgres` needs no password, and other roles use SCRAM. To replace these rules, add a file and name
-/// it with `-c hba_file=`. The server has a Unix socket in its directory, and its data in the subdirectory `data`.
-/// Files that end in `.key` get the permissions that it requires. If the test runs as root, it runs as `nobody`.
+/// The superuser `postgres` needs no password, and other roles use SCRAM. To replace these rules, add a file to the
+/// setup and pass its path with `-c hba_file=`.
+///
+/// The server has a Unix socket in its directory, and stores its data in the subdirectory `data`. Files that end in
+/// `.key` get the permissions that PostgreSQL requires for a private key. If the test runs as root, the server runs as
+/// `nobody`.
 pub fn postgres(port: Port) -> Setup {
     let settings = [
         &format!("port={}", port.number()),
@@ -76,7 +80,7 @@ pub fn postgres(port: Port) -> Setup {
     setup
 }
 
-/// Returns the setup for a standby that streams from the server at `primary`, under the name `standby`.
+/// Returns the setup for a standby that streams from the server at `primary`. Its `application_name` is `standby`.
 pub fn postgres_standby(port: Port, primary: SocketAddr) -> Setup {
     let primary = format!("host={} port={} user=postgres application_name=standby", primary.ip(), primary.port());
     postgres(port).with_env("LOCK_LAB_PRIMARY", primary)
@@ -103,8 +107,8 @@ pub fn pgbouncer(port: Port, server: SocketAddr) -> Setup {
     setup
 }
 
-/// Returns the setup for a Pgpool-II that sends every query that it considers read-only to `standby`, however far that
-/// lags. It accepts 16 clients.
+/// Returns the setup for a Pgpool-II that accepts 16 clients. It sends every query that it considers read-only to
+/// `standby`, no matter how far the standby lags.
 pub fn pgpool(port: Port, primary: SocketAddr, standby: SocketAddr) -> Setup {
     let mut settings = format!(
         "backend_clustering_mode = 'streaming_replication'\nlisten_addresses = '127.0.0.1'\nport = {}\n\
@@ -117,7 +121,7 @@ pub fn pgpool(port: Port, primary: SocketAddr, standby: SocketAddr) -> Setup {
         let host = server.ip();
         let port = server.port();
         settings += &format!("backend_hostname{index} = '{host}'\nbackend_port{index} = {port}\n");
-        // The primary gets the weight 0, so all reads go to the standby.
+        // The index also serves as the weight. The primary gets the weight 0, so all reads go to the standby.
         settings += &format!("backend_weight{index} = {index}\n");
     }
     let mut setup = Setup::new(PGPOOL, port)
@@ -147,7 +151,7 @@ fn probe() -> Probe {
     Probe::new("\0\0\0\x17\0\x03\0\0user\0postgres\0\0", "R\0\0\0")
 }
 
-/// Removes the System V segment that a killed server leaves behind. The kernel allows only 4096 of them.
+/// Removes the System V shared memory segment that a killed server leaves behind. The kernel allows only 4096 segments.
 fn remove_shared_memory(directory: &Path) {
     let lock_file = fs::read_to_string(directory.join("data/postmaster.pid")).unwrap_or_default();
     // The seventh line holds the segment's key and ID.

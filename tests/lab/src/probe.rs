@@ -6,8 +6,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long a probe waits for a response. A ready server is faster, and any other is probed again until its startup
-/// timeout expires.
+/// How long a probe waits for a response. A ready server responds sooner. A server that does not respond in time is
+/// probed again, until its startup timeout expires.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A TCP readiness check, such as a Redis `PING`, a ZooKeeper four-letter command or an HTTP `GET`.

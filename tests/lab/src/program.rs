@@ -14,7 +14,7 @@ pub struct Program {
 }
 
 impl Program {
-    /// Returns the path of the executable, searching `PATH`, and then Debian's directories for PostgreSQL.
+    /// Returns the path of the executable. Searches `PATH` first, and then Debian's directories for PostgreSQL.
     ///
     /// # Errors
     ///

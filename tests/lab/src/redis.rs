@@ -31,8 +31,8 @@ pub(crate) async fn command(server: &Server, command: &str) -> io::Result<String
     stream.write_all(format!("{command}\r\nPING\r\n").as_bytes()).await?;
     let mut response = Vec::new();
     loop {
-        if let Some(response) = response.strip_suffix(b"+PONG\r\n") {
-            return Ok(String::from_utf8_lossy(response).into_owned());
+        if let Some(before_pong) = response.strip_suffix(b"+PONG\r\n") {
+            return Ok(String::from_utf8_lossy(before_pong).into_owned());
         }
         if stream.read_buf(&mut response).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -40,7 +40,7 @@ pub(crate) async fn command(server: &Server, command: &str) -> io::Result<String
     }
 }
 
-/// Repeats a command until its response `is_expected`, and returns that response.
+/// Repeats a command until `is_expected` accepts its response, and returns that response.
 pub(crate) async fn wait_until(server: &Server, request: &str, is_expected: impl Fn(&str) -> bool) -> String {
     loop {
         match command(server, request).await {
@@ -50,10 +50,11 @@ pub(crate) async fn wait_until(server: &Server, request: &str, is_expected: impl
     }
 }
 
-/// Waits until `count` replicas of `primary` have synchronized and acknowledged it.
+/// Waits until `count` replicas have synchronized with `primary` and sent it an acknowledgement.
 pub(crate) async fn wait_for_replicas(primary: &Server, count: usize) {
     wait_until(primary, "INFO replication", |info| info.matches("state=online").count() >= count).await;
-    // After a diskless synchronization, a replica receives writes only once it has sent an acknowledgement.
+    // After a diskless synchronization, a replica receives writes only once it has sent an acknowledgement. Publish a
+    // message to advance the replication offset, so that an acknowledgement shows up as a nonzero offset.
     command(primary, "PUBLISH replication test").await.ok();
     let is_acknowledged = |line: &&str| line.contains("state=online") && !line.contains("offset=0,");
     wait_until(primary, "INFO replication", |info| info.lines().filter(is_acknowledged).count() >= count).await;

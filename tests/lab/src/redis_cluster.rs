@@ -13,14 +13,18 @@ use crate::{Port, Server, ServerError, Setup, background_runtime, port_translato
 
 const SLOTS: usize = 16384;
 
-/// On Redis 6, the port of the cluster bus is always this much higher than that for clients.
+/// On Redis 6, the port of the cluster bus is always the client port plus this offset.
 const BUS_OFFSET: u16 = 10_000;
 
 /// A Redis Cluster whose primaries serve equal ranges of slots, in order.
 ///
-/// The primaries come first among the nodes. Node `n` belongs to the shard of the primary `n % primaries`. No failure
-/// is detected until a test lowers `cluster-node-timeout`. A restart resets a node to its initial view of the cluster,
-/// unless it has [persistent files](Setup::with_persistent_files). The methods that wait have no timeout.
+/// The primaries come first among the nodes. Node `n` is in the same shard as node `n % primaries`, which is its
+/// primary.
+///
+/// The cluster detects no failure until a test lowers `cluster-node-timeout`. A restart resets a node to its initial
+/// view of the cluster, unless the node has [persistent files](Setup::with_persistent_files).
+///
+/// The methods that wait have no timeout.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct RedisCluster {
@@ -47,7 +51,7 @@ impl RedisCluster {
                 .with_port(ports[index].bus.clone())
                 .with_file("nodes.conf", nodes_conf(&ports, primaries, index))
                 .with_args(["--cluster-enabled", "yes", "--cluster-node-timeout", "600000"])
-                // The first ping gives a replica something to acknowledge.
+                // Ping the replicas every second, because the first ping gives a replica something to acknowledge.
                 .with_args(["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "1"]);
             customize(setup, index)
         };
@@ -69,8 +73,10 @@ impl RedisCluster {
         url(self.servers.iter().map(Server::address))
     }
 
-    /// Returns the lock URL for a client that reaches the nodes only through relays. `relay` receives the target of
-    /// each, and returns its address. The ports in `CLUSTER SLOTS` and in redirects are replaced accordingly.
+    /// Returns the lock URL for a client that reaches the nodes only through relays.
+    ///
+    /// `relay` is called once for each node. It receives the address to forward to, and returns the address of a relay.
+    /// In `CLUSTER SLOTS` and in redirects, the client sees the relays' ports instead of the nodes' ports.
     ///
     /// # Panics
     ///
@@ -95,7 +101,8 @@ impl RedisCluster {
         self.servers.iter().map(|_| Port::reserve().expect("failed to reserve a port")).collect()
     }
 
-    /// Forwards `proxies` to `targets`, and makes the nodes appear to be at `seeds`. Returns the URL of the seeds.
+    /// Starts a port translator on each of `proxies`, which forwards to the corresponding address in `targets`. The
+    /// translators make the nodes appear to be at `seeds`. Returns the URL that lists `seeds`.
     fn translate(&self, proxies: &[Port], targets: impl Iterator<Item = SocketAddr>, seeds: &[SocketAddr]) -> String {
         let mut ports = Vec::new();
         for (server, seed) in self.servers.iter().zip(seeds) {
@@ -119,12 +126,12 @@ impl RedisCluster {
         redis::command(&self.servers[node], command).await
     }
 
-    /// Repeats a [command](Self::command) until its response `is_expected`.
+    /// Repeats a [command](Self::command) until `is_expected` accepts its response.
     pub async fn wait_until(&self, node: usize, command: &str, is_expected: impl Fn(&str) -> bool) {
         redis::wait_until(&self.servers[node], command, is_expected).await;
     }
 
-    /// Waits until `node` is a primary that accepts writes, and `replicas` replicas have acknowledged it.
+    /// Waits until `node` is a primary that accepts writes, and has received acknowledgements from `replicas` replicas.
     pub async fn wait_for_primary(&self, node: usize, replicas: usize) {
         self.wait_until(node, "ROLE", |role| role.contains("master")).await;
         self.wait_until(node, "CLUSTER INFO", |info| info.contains("cluster_state:ok")).await;
@@ -153,13 +160,15 @@ impl RedisCluster {
         }
     }
 
-    /// Moves the remaining keys of a migrating slot, and assigns it to the primary `to`.
+    /// Moves the remaining keys of a migrating slot, and assigns the slot to the primary `to`.
     pub async fn finish_migration(&self, slot: u16, from: usize, to: usize) {
         self.move_keys(slot, from, to).await;
         self.set_slot(to, slot, "NODE", to).await;
         self.set_slot(from, slot, "NODE", to).await;
     }
 
+    /// Sends `CLUSTER SETSLOT` to `node` until it succeeds. `other` is the node whose ID is the command's last
+    /// argument.
     async fn set_slot(&self, node: usize, slot: u16, state: &str, other: usize) {
         let command = format!("CLUSTER SETSLOT {slot} {state} {}", node_id(self.servers[other].address()));
         self.wait_until(node, &command, |response| response.starts_with("+OK")).await;
@@ -185,7 +194,8 @@ fn node_id(node: SocketAddr) -> String {
     format!("{:040}", node.port())
 }
 
-/// Returns the `nodes.conf` of the node `own`. Starting with it saves seconds of discovery.
+/// Returns the `nodes.conf` for the node with the index `own`. The file lists all nodes, which saves the seconds that
+/// they would need to discover each other.
 fn nodes_conf(ports: &[NodePorts], primaries: usize, own: usize) -> String {
     let mut nodes = String::new();
     for (node, NodePorts { client, bus }) in ports.iter().enumerate() {

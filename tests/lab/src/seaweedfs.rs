@@ -8,12 +8,14 @@ pub const SEAWEEDFS: Program = Program { name: "weed", package: "seaweedfs" };
 
 const IDENTITIES: &str = r#"{"identities": [{"name": "anonymous", "actions": ["Admin", "Read", "Write", "List"]}]}"#;
 
-/// Lists the Unix sockets that the server creates in `/tmp`. No option moves them.
+/// The file that lists the Unix sockets that the server creates in `/tmp`. The server has no option to create them
+/// elsewhere, so `remove_sockets` deletes them.
 const SOCKETS: &str = "sockets.txt";
 
-/// Returns the setup for an S3 server that accepts unsigned requests on the first port. Its parts use the others.
+/// Returns the setup for an S3 server that accepts unsigned requests on the first port. The server's components use the
+/// other ports.
 ///
-/// It has no bucket, and sends no telemetry.
+/// The server has no bucket, and sends no telemetry.
 pub fn seaweedfs(ports: [Port; 8]) -> Setup {
     let numbers = ports.each_ref().map(Port::number);
     let [s3, others @ ..] = ports;
@@ -24,12 +26,12 @@ pub fn seaweedfs(ports: [Port; 8]) -> Setup {
         .with_file("s3.json", IDENTITIES)
         .with_probe(Probe::new("GET / HTTP/1.0\r\n\r\n", "ListAllMyBucketsResult"));
 
-    // Each part needs an HTTP port and a gRPC port.
+    // Each component needs an HTTP port and a gRPC port.
     let (port_pairs, _) = numbers.as_chunks::<2>();
-    for (part, [http, grpc]) in ["s3", "master", "volume", "filer"].into_iter().zip(port_pairs) {
+    for (component, [http, grpc]) in ["s3", "master", "volume", "filer"].into_iter().zip(port_pairs) {
         setup = setup
-            .with_args([format!("-{part}.port={http}"), format!("-{part}.port.grpc={grpc}")])
-            .with_file(SOCKETS, format!("/tmp/seaweedfs-{part}-grpc-{grpc}.sock\n"));
+            .with_args([format!("-{component}.port={http}"), format!("-{component}.port.grpc={grpc}")])
+            .with_file(SOCKETS, format!("/tmp/seaweedfs-{component}-grpc-{grpc}.sock\n"));
     }
     setup.cleanup = Some(remove_sockets);
     setup.ports.extend(others);

@@ -36,10 +36,10 @@ pub fn redis_sentinel(port: Port, primary: SocketAddr) -> Setup {
         .with_probe(Probe::new("PING\r\n", "\r\n"))
 }
 
-/// A Redis primary with two replicas and three sentinels, which monitor the service `main`.
+/// A Redis primary, two replicas and three sentinels. The sentinels monitor the primary as the service `main`.
 ///
-/// Servers 0 to 2 store data, and 0 is the first primary. Servers 3 to 5 are the sentinels. The methods that wait have
-/// no timeout.
+/// Servers 0 to 2 store data, and server 0 starts as the primary. Servers 3 to 5 are the sentinels. The methods that
+/// wait have no timeout.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct SentinelGroup {
@@ -78,6 +78,7 @@ impl SentinelGroup {
         group.servers.extend(sentinels.await?);
 
         let is_connected = |response: &str| !response.contains("disconnected");
+        // A replica that is replicating has the `master-link-status` "ok".
         let are_replicating =
             |replicas: &str| is_connected(replicas) && replicas.matches("\nok\r").count() == REPLICA_COUNT;
         for sentinel in SENTINELS {
@@ -98,8 +99,9 @@ impl SentinelGroup {
         url(self.servers[SENTINELS].iter().map(Server::address))
     }
 
-    /// Returns the lock URL for a client that reaches the six servers only at `addresses`, such as those of relays. In
-    /// the sentinels' responses, the ports of the data servers are replaced accordingly.
+    /// Returns the lock URL for a client that reaches the six servers only at `addresses`, which are usually those of
+    /// relays. In the sentinels' responses, the client sees the ports from `addresses` instead of the data servers' own
+    /// ports.
     ///
     /// # Panics
     ///
@@ -131,18 +133,18 @@ impl SentinelGroup {
         redis::command(&self.servers[server], command).await
     }
 
-    /// Repeats a [command](Self::command) until its response `is_expected`.
+    /// Repeats a [command](Self::command) until `is_expected` accepts its response.
     pub async fn wait_until(&self, server: usize, command: &str, is_expected: impl Fn(&str) -> bool) {
         redis::wait_until(&self.servers[server], command, is_expected).await;
     }
 
-    /// Waits until `count` replicas of the server `primary` have synchronized and acknowledged it.
+    /// Waits until `count` replicas have synchronized with the server `primary` and sent it an acknowledgement.
     pub async fn wait_for_replicas(&self, primary: usize, count: usize) {
         redis::wait_for_replicas(&self.servers[primary], count).await;
     }
 
     /// Starts a planned failover with `SENTINEL FAILOVER` on the first sentinel, and waits until a replica of the
-    /// server `old` has been promoted. The sentinels take up to a second longer to name it.
+    /// server `old` has been promoted. The sentinels can take up to another second to report the new primary.
     pub async fn begin_failover(&self, old: usize) {
         self.wait_until(FIRST_SENTINEL, "SENTINEL FAILOVER main", |response| response.starts_with("+OK")).await;
         for server in DATA_SERVERS.filter(|server| *server != old).cycle() {
@@ -153,7 +155,7 @@ impl SentinelGroup {
         }
     }
 
-    /// Waits until the first sentinel names a primary other than the server `old`, and returns its index.
+    /// Waits until the first sentinel reports a primary other than the server `old`. Returns the new primary's index.
     pub async fn wait_for_failover(&self, old: usize) -> usize {
         loop {
             let address =
@@ -169,7 +171,8 @@ impl SentinelGroup {
     }
 }
 
-/// Returns the directives of the sentinel at `ports[index]`. Listing the others saves seconds of discovery.
+/// Returns the directives for the sentinel at `ports[index]`. They list the other sentinels, which saves the seconds
+/// that the sentinels would need to discover each other.
 fn config(ports: &[Port], index: usize, down_after: Duration) -> String {
     let mut config = format!(
         "sentinel myid {index:040}\nsentinel down-after-milliseconds main {}\nsentinel failover-timeout main 5000\n",

@@ -14,7 +14,8 @@ use tokio::time::{sleep, timeout};
 use crate::server_directory::{Data, ServerDirectory};
 use crate::{Port, ServerError, Setup, listener, parent_death, worker_processes};
 
-/// How many times to try to start a server whose port another process takes. Ports are reserved, so retries are rare.
+/// The maximum number of attempts to start a server. An attempt is repeated if another process has taken the server's
+/// port. Ports are reserved, so that is rare.
 const MAX_START_ATTEMPTS: usize = 5;
 
 /// How often to check whether a server is ready.
@@ -106,7 +107,8 @@ impl Server {
         for setup in setups {
             servers.push(Self::spawn(setup)?);
         }
-        // Wait concurrently: a server may not become ready without the others, so any failure must end the wait.
+        // Wait for all servers concurrently, so that the failure of any one ends the wait. The others might never
+        // become ready without it.
         try_join_all(servers.iter().map(Self::wait_until_ready)).await?;
         Ok(servers.try_into().expect("each setup has a server"))
     }
@@ -148,6 +150,7 @@ impl Server {
         self.stop_and_signal_workers(&mut lock(&self.child), Signal::STOP)
     }
 
+    /// Stops the server, waits until it has stopped, and then sends `signal` to its worker processes, if it has any.
     fn stop_and_signal_workers(&self, child: &mut Child, signal: Signal) -> Result<(), ServerError> {
         let process = self.signal(child, Signal::STOP)?;
         // `NOWAIT` does not reap the child: if it exits first, `Child` can still collect its status.
@@ -171,6 +174,7 @@ impl Server {
     pub fn continue_(&self) -> Result<(), ServerError> {
         let mut child = lock(&self.child);
         if self.setup.has_workers {
+            // The workers can be signaled safely only while the server is stopped, so make sure that it is.
             self.stop_and_signal_workers(&mut child, Signal::CONT)?;
         }
         self.signal(&mut child, Signal::CONT).map(drop)
@@ -232,8 +236,9 @@ impl Server {
         let mut check_timeout = Duration::from_millis(500);
         loop {
             match timeout(check_timeout, self.is_ready()).await {
-                Ok(is_ready) => {
-                    if is_ready? {
+                Ok(readiness) => {
+                    let is_ready = readiness?;
+                    if is_ready {
                         return Ok(());
                     }
                 }
@@ -248,7 +253,8 @@ impl Server {
         let port_is_open = TcpStream::connect(self.address()).await.is_ok();
         let owns_port = port_is_open && listener::is_listening(self.process_id(), self.address().port());
 
-        // Check for an exit after the port. A server that has just exited would otherwise seem to have lost its port.
+        // Check for an exit only after checking the port. In the opposite order, a server that exits between the two
+        // checks would seem to have lost its port to another process.
         if let Some(status) = self.status(&mut lock(&self.child))? {
             let is_taken = |port: &&Port| port.listen().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
             return Err(match self.setup.ports.iter().find(is_taken) {
@@ -276,7 +282,8 @@ impl Server {
     }
 
     fn signal(&self, child: &mut Child, signal: Signal) -> Result<Pid, ServerError> {
-        // The process ID cannot be reused until the child is reaped, and no other thread can reap the borrowed `child`.
+        // The signal cannot reach an unrelated process: the process ID is not reused until the child is reaped, and no
+        // other thread can reap `child` while it is borrowed here.
         if self.status(child)?.is_some() {
             return Err(self.not_running());
         }

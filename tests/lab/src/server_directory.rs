@@ -23,10 +23,12 @@ const TAIL_LINES: usize = 20;
 /// How many bytes are read from the end of the output to find those lines.
 const TAIL_BYTES: u64 = 8 * 1024;
 
-/// An in-memory file system. On a busy disk, a server can be unresponsive for seconds, which fails tests spuriously.
+/// An in-memory file system, which is preferred for server directories. On a busy disk, a server can be unresponsive
+/// for seconds, which makes tests fail spuriously.
 const TMPFS: &str = "/dev/shm";
 
-/// The free space that [`TMPFS`] needs: each etcd server allocates 64 MB, and many tests run concurrently.
+/// [`TMPFS`] is used only if it has this much free space. Each etcd server allocates 64 MB, and many tests run
+/// concurrently.
 const MIN_FREE_BYTES: u64 = 4 << 30;
 
 /// A temporary directory that holds a server's working directory and its output file.

@@ -85,7 +85,7 @@ impl fmt::Debug for ServerError {
     }
 }
 
-/// The last lines of a server's output, up to 20. Errors display them on separate lines to help diagnose a failed test.
+/// The last lines of a server's output, up to 20. An error message includes them, to help diagnose a failed test.
 #[derive(Debug)]
 pub struct Said(pub(crate) Vec<String>);
 

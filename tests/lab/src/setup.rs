@@ -19,11 +19,12 @@ pub struct Setup {
     pub(crate) keeps_files: bool,
     pub(crate) probe: Option<Probe>,
     pub(crate) startup_timeout: Duration,
-    /// A shell script that prepares the directory, and then executes the program, `$0`, with its arguments.
+    /// A shell script that prepares the directory, and then executes the program. The script receives the program's
+    /// path as `$0`, followed by the program's arguments.
     pub(crate) launcher: Option<String>,
     /// Whether the server's child processes are stopped and killed with it.
     pub(crate) has_workers: bool,
-    /// Removes what a killed server leaves outside its directory.
+    /// Removes what a killed server leaves outside its directory. It receives the path of that directory.
     pub(crate) cleanup: Option<fn(&Path)>,
 }
 
@@ -79,7 +80,8 @@ impl Setup {
         self
     }
 
-    /// Keeps what the server has written to the [files](Self::with_file) when it restarts with its data.
+    /// Makes a restart with `Data::Kept` preserve the server's changes to the [files](Self::with_file). By default,
+    /// every restart overwrites those files.
     #[must_use]
     pub fn with_persistent_files(mut self) -> Self {
         self.keeps_files = true;

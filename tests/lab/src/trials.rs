@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::{Extra, Program};
 
-/// Longer than any test takes on a busy machine, unless it is stuck.
+/// The timeout of each test. Only a test that is stuck takes this long, even on a busy machine.
 const TEST_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// An async test function, as produced by [`tests!`](crate::tests).

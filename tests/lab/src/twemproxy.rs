@@ -8,7 +8,7 @@ pub const TWEMPROXY: Program = Program { name: "/usr/sbin/nutcracker", package: 
 
 /// Returns the setup for a twemproxy that shards keys over `servers`. It serves its statistics on the second port.
 ///
-/// Add settings with [`Setup::with_file`] and the path `pool.yml`, each indented by two spaces.
+/// Add settings with [`Setup::with_file`] and the path `pool.yml`. Indent each setting by two spaces.
 pub fn twemproxy([port, statistics]: [Port; 2], servers: &[SocketAddr]) -> Setup {
     let mut pool = format!("locks:\n  listen: {}\n  redis: true\n  backlog: 4096\n  servers:\n", port.address());
     for server in servers {

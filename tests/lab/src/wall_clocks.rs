@@ -41,7 +41,8 @@ impl WallClocks {
         setup
     }
 
-    /// Returns the environment variables that make any other process use clock `number`.
+    /// Returns the environment variables that make a process use clock `number`. This is for processes that are not
+    /// started from a `Setup`.
     pub fn variables(&self, number: usize) -> [(&'static str, PathBuf); 2] {
         [("LD_PRELOAD", self.0.path().join("clock.so")), ("LOCK_LAB_CLOCK", self.path(number))]
     }

@@ -1,4 +1,4 @@
-//! The child processes of a server that forks one for each connection.
+//! Signals the worker processes of a server that forks a worker for each connection.
 use std::fs;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -7,16 +7,18 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open};
 /// How long a killed process may take to exit.
 const EXIT_TIMEOUT: Timespec = Timespec { tv_sec: 10, tv_nsec: 0 };
 
-/// Sends a signal to each child of `server`, which has to be stopped so that it neither forks nor reaps one. For
-/// SIGKILL, waits until they have exited.
+/// Sends `signal` to each child process of `server`. If the signal is SIGKILL, waits until the children have exited.
+///
+/// The server must be stopped, so that it neither forks nor reaps a child during this call.
 pub(crate) fn signal(server: Pid, signal: Signal) {
     let children = children(server);
     for child in &children {
         let _ = kill_process(*child, signal);
     }
     if signal == Signal::KILL {
-        for child in children.into_iter().filter_map(|child| pidfd_open(child, PidfdFlags::empty()).ok()) {
-            let _ = poll(&mut [PollFd::new(&child, PollFlags::IN)], Some(&EXIT_TIMEOUT));
+        for pidfd in children.into_iter().filter_map(|child| pidfd_open(child, PidfdFlags::empty()).ok()) {
+            // A pidfd becomes readable when its process exits.
+            let _ = poll(&mut [PollFd::new(&pidfd, PollFlags::IN)], Some(&EXIT_TIMEOUT));
         }
     }
 }

@@ -12,7 +12,8 @@ const JVM_OPTIONS: &str =
 const CLASS_PATH: &str = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar:\
                           /usr/share/java/netty-codec.jar:/usr/share/java/netty-resolver.jar";
 
-/// Names a directory with the jars of another version, which then precede the installed ones on the class path.
+/// An environment variable that can name a directory with the jars of another ZooKeeper version. Those jars then
+/// precede the installed ones on the class path.
 const JARS_VARIABLE: &str = "LOCK_TEST_ZOOKEEPER_JARS";
 
 /// Returns the setups for a ZooKeeper ensemble, given a client port, a quorum port and an election port for each
@@ -26,8 +27,10 @@ const JARS_VARIABLE: &str = "LOCK_TEST_ZOOKEEPER_JARS";
 /// # }
 /// ```
 ///
-/// In an ensemble of several servers, the first becomes leader only after another one has died. The tick time is
-/// 200 ms, and session timeouts range from 400 ms to 40 s. Lines appended to `zoo.cfg` override the defaults.
+/// In an ensemble of several servers, the first server becomes leader only after another server has died.
+///
+/// The tick time is 200 ms, and session timeouts range from 400 ms to 40 s. Lines appended to `zoo.cfg` override the
+/// defaults.
 ///
 /// The ensemble runs without fsync, so acknowledged writes survive a killed server but not a machine crash.
 pub fn zookeeper<const SERVERS: usize>(
@@ -44,7 +47,8 @@ pub fn zookeeper<const SERVERS: usize>(
         }
     }
 
-    // Debian's zookeeper.jar refers to the installed jute jar, so the matching one has to come first.
+    // Debian's zookeeper.jar refers to the installed jute jar. The other version needs its own jute jar, so that one
+    // has to come first on the class path.
     let jars = match std::env::var(JARS_VARIABLE) {
         Ok(directory) => format!("{directory}/zookeeper-jute.jar:{directory}/zookeeper.jar:"),
         Err(_) => String::new(),
@@ -68,7 +72,7 @@ pub fn zookeeper<const SERVERS: usize>(
             .with_env("SERVER_JVMFLAGS", format!("{JVM_OPTIONS} -cp {jars}{CLASS_PATH}"))
             .with_file("zoo.cfg", configuration)
             .with_file("data/myid", id.to_string())
-            // A server listens before the ensemble has a leader.
+            // A server listens before the ensemble has a leader, so an open port does not show that it is ready.
             .with_probe(Probe::new("srvr", "Mode: "))
     })
 }
