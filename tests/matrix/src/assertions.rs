@@ -14,7 +14,7 @@ pub fn until(mut condition: impl AsyncFnMut() -> bool) -> impl Future<Output = (
     })
 }
 
-/// Asserts that `result` is an error of this kind whose message contains `text`, and returns it.
+/// Asserts that `result` is an error of the given `kind`, and that its message contains `text`. Returns the error.
 #[track_caller]
 pub fn assert_fails(result: Result<impl Debug>, kind: ErrorKind, text: &str) -> Error {
     let error = result.unwrap_err();

@@ -15,7 +15,8 @@ impl Certificate {
         Self(directory.into())
     }
 
-    /// Runs `openssl req -x509`, which by default marks the certificate as an authority.
+    /// Returns a self-signed certificate with these X.509 `extensions`. It comes from `openssl req -x509`, which by
+    /// default marks the certificate as a CA.
     pub async fn self_signed(extensions: &[&str]) -> Self {
         let certificate = Self(TempDir::new().unwrap().into());
         let mut openssl = Command::new("openssl");
@@ -27,7 +28,8 @@ impl Certificate {
         certificate
     }
 
-    /// Returns a certificate that every backend accepts, for these alternative names.
+    /// Returns a self-signed certificate with the subject alternative names `names`. It is not marked as a CA, so every
+    /// backend accepts it.
     pub async fn for_names(names: &str) -> Self {
         Self::self_signed(&["basicConstraints=critical,CA:FALSE", &format!("subjectAltName={names}")]).await
     }
@@ -47,7 +49,7 @@ impl Certificate {
         self.file("ca.pem")
     }
 
-    /// Returns the URL options with which a client presents it.
+    /// Returns the URL options that make a client present this certificate.
     pub fn identity(&self) -> String {
         format!("cert={}&key={}", self.path(), self.key())
     }

@@ -1,4 +1,4 @@
-//! What the conformance set-ups of all backends share.
+//! Shared code that sets up the conformance suite for each backend.
 use std::net::SocketAddr;
 
 use lock_conformance::{Need, Network, Service, StoreService, Suite, cases};
@@ -10,20 +10,21 @@ use tokio::runtime::Runtime;
 use crate::backends::Kind;
 use crate::deployment::Deployment;
 
+/// Builds a URL. Its argument maps the address of each server to the address that the URL should contain.
 type UrlVia = dyn Fn(&mut dyn FnMut(SocketAddr) -> SocketAddr) -> String;
 
 /// A backend under the conformance suite.
 pub struct Subject<B> {
-    /// Selects the server program. The suite is skipped if that is not installed.
+    /// Selects the server program. The suite is skipped if the program is not installed.
     pub kind: Kind,
     /// Creates a client from a URL.
     pub open: fn(&str) -> Result<B>,
-    /// What the backend lacks. The suite must skip exactly the cases that need one of these.
+    /// The features that the backend lacks. The suite must skip exactly the cases that need one of them.
     pub lacks: &'static [Need],
 }
 
 impl<B: Backend> Subject<B> {
-    /// Returns the newest suite, which calls `start` before its first case.
+    /// Returns the newest version of the suite. The suite calls `start` before its first case.
     pub fn suite(
         &self,
         name: &str,
@@ -36,14 +37,16 @@ impl<B: Backend> Subject<B> {
             .with_version(Suite::VERSION)
     }
 
-    /// Returns a service that supports child processes and network faults. Its URL has these options.
+    /// Returns a service that supports child processes and network faults. `options` is added to its URL.
     pub fn service(&self, deployment: &Deployment, options: &'static str) -> Service {
         let deployment = deployment.clone();
         self.service_at(deployment.url_with(options), move |route| deployment.url_via(options, route))
     }
 
-    /// Like [`service`](Self::service), for another topology. `url_via` receives a function that puts a relay in front
-    /// of an address.
+    /// Like [`service`](Self::service), for a topology that is not a `Deployment`.
+    ///
+    /// `url_via` builds the URL for a client that connects through relays. Its argument is a function that puts a relay
+    /// in front of a server's address, and returns the relay's address.
     pub fn service_at(
         &self,
         url: String,
@@ -60,11 +63,11 @@ impl<B: Backend> Subject<B> {
 
 /// A store under the conformance suite.
 pub struct StoreSubject<S> {
-    /// Selects the server program. The suite is skipped if that is not installed.
+    /// Selects the server program. The suite is skipped if the program is not installed.
     pub kind: Kind,
     /// Creates a client from a URL.
     pub open: fn(&str) -> Result<S>,
-    /// What the store's backend lacks. The suite must skip exactly the cases that need one of these.
+    /// The features that the store's backend lacks. The suite must skip exactly the cases that need one of them.
     pub lacks: &'static [Need],
 }
 
@@ -82,7 +85,7 @@ impl<S: Store> StoreSubject<S> {
             .with_version(Suite::VERSION)
     }
 
-    /// Like [`Subject::service_at`]. The server rejects the requests of `rejected_url`.
+    /// Like [`Subject::service_at`]. `rejected_url` must be the URL of a client whose requests the server rejects.
     pub fn service(
         &self,
         rejected_url: String,
@@ -101,6 +104,7 @@ impl<S: Store> StoreSubject<S> {
     }
 }
 
+/// Wraps `start` in a blocking function. That function returns a skip reason if the server program is not installed.
 fn starter(
     kind: Kind,
     start: impl AsyncFn() -> Result<Service, ServerError> + Send + Sync,
@@ -111,15 +115,15 @@ fn starter(
     }
 }
 
-/// Returns a URL with a relay in front of each server, and the function that sets the state of them all.
+/// Returns a URL with a relay in front of each server, and a function that sets the network state of all those relays.
 fn linked_url(url_via: &UrlVia) -> (String, impl Fn(Network) + Send + Sync + use<>) {
-    let mut links = Vec::new();
+    let mut setters = Vec::new();
     let url = url_via(&mut |server| {
-        let (address, set) = link(server);
-        links.push(set);
+        let (address, set_network) = link(server);
+        setters.push(set_network);
         address
     });
-    (url, move |network| links.iter().for_each(|set| set(network)))
+    (url, move |network| setters.iter().for_each(|set_network| set_network(network)))
 }
 
 /// Returns the names of the cases that have one of these needs.

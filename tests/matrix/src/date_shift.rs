@@ -13,7 +13,8 @@ const HEADER: &[u8] = b"\r\nDate: ";
 /// Every HTTP date has this length.
 const DATE_BYTES: usize = 29;
 
-/// A relay for plain HTTP that shifts the `Date` of each response. On S3 and Kubernetes, that is a clock jump.
+/// A relay for plain HTTP that shifts the `Date` header of each response. To the S3 and Kubernetes backends, the shift
+/// looks like a jump of the server's clock.
 #[derive(Debug)]
 pub struct DateShift {
     /// The address on which the relay listens.
@@ -55,7 +56,8 @@ async fn forward(mut client: TcpStream, server: SocketAddr, seconds: Arc<AtomicI
     let (mut from_client, mut to_client) = client.split();
     let (mut from_server, mut to_server) = server.split();
     let responses = async {
-        // Both servers write the head of a response in one piece.
+        // MinIO and the Kubernetes API server write the head of a response in one piece, so a `Date` header is never
+        // split between two reads.
         let mut buffer = vec![0; 1 << 16];
         loop {
             let length = from_server.read(&mut buffer).await?;

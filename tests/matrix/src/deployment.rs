@@ -8,12 +8,13 @@ use crate::backends::Kind;
 use crate::certificate::Certificate;
 use crate::servers::{Access, Options, PASSWORD, Servers};
 
-/// An empty lock service, which runs until its last clone is dropped.
+/// A lock service that starts without data. It runs until the last clone of this value is dropped.
 #[derive(Clone)]
 pub struct Deployment {
     /// The backend.
     pub kind: Kind,
-    /// One for each server, if the options have a round trip. They run on the runtime that has started them.
+    /// The relay in front of each server. Empty unless `Options::round_trip` is set. The relays run on the runtime that
+    /// started the deployment.
     pub relays: Arc<[Relay]>,
     /// The parts of [`url`](Self::url).
     pub access: Access,
@@ -66,17 +67,19 @@ impl Deployment {
         Ok(Self { kind, relays: relays.into(), servers, access, _certificate: options.tls.cloned() })
     }
 
-    /// Returns the URL, which leads through the relays, and has the password and the option `ca`.
+    /// Returns the lock URL. If the deployment has relays, a password or TLS, the URL includes the relays' addresses,
+    /// the password or the option `ca`, respectively.
     pub fn url(&self) -> String {
         self.url_for(self.access.clone())
     }
 
-    /// Returns the URL with these options, which replace `ca`.
+    /// Returns the lock URL with `options` in place of the default option `ca`.
     pub fn url_with(&self, options: &str) -> String {
         self.url_for(Access { options: options.to_owned(), ..self.access.clone() })
     }
 
-    /// Returns the URL with these options, in which `route` has chosen the address for each server.
+    /// Like `url_with`, but with other addresses. `route` receives each server's own address, and returns the address
+    /// to put in the URL.
     pub fn url_via(&self, options: &str, route: impl FnMut(SocketAddr) -> SocketAddr) -> String {
         let ports = self.addresses().into_iter().map(route).map(|address| address.port()).collect();
         self.url_for(Access { ports, options: options.to_owned(), ..self.access.clone() })
@@ -96,12 +99,12 @@ impl Deployment {
         self.servers.all()
     }
 
-    /// Returns the servers' own addresses, for an administrator.
+    /// Returns the servers' own addresses, which let an administrator bypass the relays.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.servers().iter().map(Server::address).collect()
     }
 
-    /// Returns the cluster of [`Kind::Kubernetes`].
+    /// Returns the Kubernetes cluster. The deployment must be of the kind [`Kind::Kubernetes`].
     pub fn kubernetes(&self) -> &Kubernetes {
         <dyn Any>::downcast_ref(&*self.servers).unwrap()
     }
@@ -112,7 +115,7 @@ impl Deployment {
         self.relays.iter().for_each(change);
     }
 
-    /// Changes the password of `app`. Some services restart for that.
+    /// Changes the password of the user `app`. On some backends, this restarts the servers.
     pub async fn set_password(&self, password: &str) {
         self.servers.set_password(password).await;
     }

@@ -12,9 +12,9 @@ use tokio::time::Instant;
 pub struct Request {
     /// The request line and the headers.
     pub head: String,
-    /// The content. A change has to keep its length.
+    /// The body. A rule that changes it must keep its length, because `Content-Length` is not updated.
     pub body: String,
-    /// When the head had arrived.
+    /// The time at which the proxy finished reading the head.
     pub started: Instant,
 }
 
@@ -30,19 +30,20 @@ impl Request {
         self.head.split(' ').next().unwrap()
     }
 
-    /// Returns whether its body is a lock record with a holder.
+    /// Returns whether the body is a lock record with a holder.
     pub fn grants(&self) -> bool {
         self.body.contains("\"owner\"")
     }
 
-    /// Sends the request to `server`, and returns the connection, which ends with the response.
+    /// Sends the request to `server`, and returns the connection. The server closes the connection after its response.
     pub async fn forward(&self, server: SocketAddr) -> io::Result<TcpStream> {
         let mut stream = TcpStream::connect(server).await?;
         stream.write_all(self.text().as_bytes()).await?;
         Ok(stream)
     }
 
-    /// Sends the request to `server`, and blocks until the response has ended. This is for rules, which cannot await.
+    /// Sends the request to `server`, and blocks until the response has ended. Use this in the `rule` of a proxy, which
+    /// cannot await.
     pub fn forward_blocking(&self, server: SocketAddr) -> io::Result<()> {
         let mut stream = std::net::TcpStream::connect(server)?;
         io::Write::write_all(&mut stream, self.text().as_bytes())?;
@@ -54,16 +55,19 @@ impl Request {
     }
 }
 
-/// The requests so far, as the client has sent them.
+/// The requests that the proxy has received, as they were before the rule changed them.
 pub type Log = Arc<Mutex<Vec<Request>>>;
 
-/// Returns a response. `head` is a status, and optionally headers.
+/// Returns the text of an HTTP response. `head` is the status, such as `200 OK`, optionally followed by header lines.
 pub fn response(head: &str, body: &str) -> String {
     format!("HTTP/1.1 {head}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len())
 }
 
-/// Starts a proxy, and returns its address and its log. It forwards each request to `server`, unless `rule` returns a
-/// response. An empty response resets the connection.
+/// Starts a proxy, and returns its address and its log.
+///
+/// The proxy calls `rule` for each request. If `rule` returns `None`, the proxy forwards the request to `server`. If it
+/// returns a response, the proxy sends that to the client instead. If it returns an empty string, the proxy resets the
+/// connection.
 pub async fn start(
     server: SocketAddr,
     rule: impl FnMut(&mut Request) -> Option<String> + Send + 'static,

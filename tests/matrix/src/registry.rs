@@ -16,7 +16,7 @@ pub struct Tests {
     generic: Vec<GenericTest>,
 }
 
-/// A test that runs on every backend, by default in `scripts/test --full matrix`.
+/// A test that runs on every backend. By default, only `scripts/test --full matrix` runs it.
 pub struct GenericTest {
     name: &'static str,
     argument: String,
@@ -41,12 +41,13 @@ impl Case {
 }
 
 impl Tests {
-    /// Adds tests that are not generic, and need `program`.
+    /// Adds tests that are not generic. They need `program`, if one is given.
     pub fn add(&mut self, program: Option<Program>, tests: impl IntoIterator<Item = (&'static str, Test)>) {
         self.single.extend(tests.into_iter().map(|(name, test)| trial(program, name, test)));
     }
 
-    /// Adds a test for every backend. It is named after the function, as in `dns::a_lost_query_is_repeated(etcd)`.
+    /// Adds a test that runs on every backend. Its name consists of the function's path and the backend, as in
+    /// `dns::a_lost_query_is_repeated(etcd)`.
     pub fn on_each(&mut self, test: impl AsyncFn(Kind) + Copy + Send + Sync + 'static) -> &mut GenericTest {
         self.generic.push(GenericTest {
             name: type_name_of_val(&test),
@@ -64,7 +65,7 @@ impl Tests {
         self.on_each(test).on_servers()
     }
 
-    /// Adds a test with a second argument for every backend.
+    /// Adds a test that runs on every backend, and receives `argument` as its second argument.
     pub fn on_each_with<A: Copy + Debug + Send + Sync + 'static>(
         &mut self,
         test: impl AsyncFn(Kind, A) + Copy + Send + Sync + 'static,
@@ -100,7 +101,8 @@ impl GenericTest {
         self.except(&local, "it has no server")
     }
 
-    /// Replaces the backends, for a test that is about a release, a stored format or a topology.
+    /// Runs the test on `kinds` instead of on all backends. This is for a test of a specific release, stored format or
+    /// topology.
     pub fn only(&mut self, kinds: &[Kind]) -> &mut Self {
         self.cases = kinds.iter().copied().map(Case::new).collect();
         self
@@ -112,13 +114,13 @@ impl GenericTest {
         self
     }
 
-    /// Runs the test in the second tier on these backends.
+    /// Makes the second tier of tests (`.ci/run`) run the test on these backends.
     pub fn in_ci(&mut self, kinds: &[Kind]) -> &mut Self {
         self.in_ci.extend(kinds);
         self
     }
 
-    /// Selects the part of `scripts/test --full` that runs the test on the other backends.
+    /// Selects the part of `scripts/test --full` that runs the test on the backends that were not passed to `in_ci`.
     pub fn in_group(&mut self, group: Extra) {
         self.group = group;
     }

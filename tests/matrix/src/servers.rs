@@ -13,27 +13,28 @@ use crate::certificate::Certificate;
 /// The initial password of the user `app`.
 pub const PASSWORD: &str = "hunter2-first";
 
-/// How a backend is deployed. The default is its smallest and least secure form.
+/// How a backend is deployed. The default is the smallest and least secure deployment.
 #[derive(Clone, Copy, Default)]
 pub struct Options<'a> {
     /// Enables TLS with this certificate.
     pub tls: Option<&'a Certificate>,
-    /// Whether clients have to present that certificate too.
+    /// Whether the servers require mutual TLS. Clients then have to present the certificate in `tls` too.
     pub is_mutual: bool,
     /// Whether clients authenticate as `app`, with [`PASSWORD`].
     pub has_password: bool,
-    /// Puts a relay with this round trip in front of each server.
+    /// If set, a relay in front of each server adds this round-trip time.
     pub round_trip: Option<Duration>,
-    /// Starts three etcd or ZooKeeper servers, which have no TLS, or five for Redlock.
+    /// Whether to start more servers: three for etcd or ZooKeeper, and five for Redlock. A large etcd or ZooKeeper
+    /// deployment does not support TLS.
     pub is_large: bool,
-    /// Arguments for each server, or lines for `zoo.cfg`.
+    /// Command-line arguments for each server. For ZooKeeper, these are lines for `zoo.cfg` instead.
     pub settings: &'a [&'a str],
-    /// Environment variables for each server, except those of etcd, Kubernetes and Redis Cluster.
+    /// Environment variables for each server. They are ignored for etcd, Kubernetes and Redis Cluster.
     pub environment: &'a [(&'a str, &'a str)],
 }
 
 impl Options<'_> {
-    /// Returns the default, with relays that add no delay.
+    /// Returns the default options, plus relays that add no delay.
     pub fn relayed() -> Self {
         Self { round_trip: Some(Duration::ZERO), ..Self::default() }
     }
@@ -50,15 +51,16 @@ impl Options<'_> {
 /// The parts of a URL, which each backend spells in its own way.
 #[derive(Clone)]
 pub struct Access {
-    /// The name or address of all servers.
+    /// The host name or IP address, which all servers share.
     pub host: &'static str,
     /// The port of each server.
     pub ports: Vec<u16>,
-    /// Whether the URL selects TLS, where its scheme can.
+    /// Whether the URL selects TLS. This changes the scheme only for a backend that has a separate scheme for TLS.
     pub has_tls: bool,
-    /// `app:PASSWORD@`, `app@` or an empty string. `None` selects the administrator.
+    /// The text before the hosts: `app:PASSWORD@`, `app@` or an empty string. With `None`, the URL uses the
+    /// administrator's account.
     pub userinfo: Option<String>,
-    /// Options, separated by `&`.
+    /// The URL's query options, separated by `&`.
     pub options: String,
 }
 
@@ -68,12 +70,12 @@ impl Access {
         Vec::from_iter(self.ports.iter().map(|port| format!("{}:{port}", self.host))).join(",")
     }
 
-    /// Returns `scheme`, with an `s` for TLS.
+    /// Returns `scheme`, with an `s` appended if the URL selects TLS.
     pub(crate) fn scheme(&self, scheme: &str) -> String {
         if self.has_tls { format!("{scheme}s") } else { scheme.to_owned() }
     }
 
-    /// Returns the usual form of a URL.
+    /// Returns the URL in the form that most backends use: `SCHEME://USERINFO@HOSTS`.
     pub(crate) fn url(&self, scheme: &str) -> String {
         format!("{}://{}{}", self.scheme(scheme), self.userinfo.as_deref().unwrap_or_default(), self.hosts())
     }

@@ -17,7 +17,7 @@ pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, 
     let servers = if options.is_large {
         Server::start_together(|[a, b, c, x, y, z]| etcd([a, b, c], [x, y, z]).map(configure)).await?.into()
     } else {
-        Server::start_together(|ports| [configure(single(ports, &tls_port, options))]).await?.into()
+        Server::start_together(|ports| [configure(single_server_setup(ports, &tls_port, options))]).await?.into()
     };
     let etcd = Etcd { servers, tls_port };
     if options.has_password {
@@ -29,7 +29,7 @@ pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, 
     Ok(etcd)
 }
 
-fn single([client, peer]: [Port; 2], tls_port: &Port, options: Options<'_>) -> Setup {
+fn single_server_setup([client, peer]: [Port; 2], tls_port: &Port, options: Options<'_>) -> Setup {
     let urls = format!("http://{},https://{}", client.address(), tls_port.address());
     let [setup] = etcd([client], [peer]);
     let Some(tls) = options.tls else { return setup };

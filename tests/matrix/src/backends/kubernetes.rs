@@ -1,5 +1,7 @@
-//! An API server always uses TLS: with the certificate in the options, or else with lock-lab's. A password is a bearer
-//! token.
+//! Deploys a Kubernetes API server.
+//!
+//! The server always uses TLS. It presents the certificate from the options if there is one, and otherwise lock-lab's
+//! certificate. The password of `app` is used as a bearer token.
 use std::{fs, slice};
 
 use lock_core::async_trait;
@@ -12,13 +14,14 @@ pub(super) async fn start(options: Options<'_>) -> Result<Kubernetes, ServerErro
         let setup = setup.with_args(options.settings).with_file("users", user(PASSWORD)).with_persistent_files();
         let Some(tls) = options.tls else { return setup };
         let setup = setup.with_args(["--tls-cert-file", &tls.path(), "--tls-private-key-file", &tls.key()]);
-        // This mode admits any user, but no anonymous one.
+        // `AlwaysAllow` authorizes every authenticated user, but does not admit anonymous requests.
         let mutual = ["--client-ca-file", &tls.ca(), "--authorization-mode=AlwaysAllow"];
         if options.is_mutual { setup.with_args(mutual) } else { setup }
     })
     .await
 }
 
+/// Returns the line of the server's token file that defines the user `app`.
 fn user(token: &str) -> String {
     format!("{token},app,2,system:masters\n")
 }
@@ -32,8 +35,8 @@ impl Servers for Kubernetes {
     fn url(&self, access: &Access) -> String {
         // A bearer token has no user name: `app:TOKEN@` becomes `:TOKEN@`, and `app@` becomes empty.
         let userinfo = access.userinfo.as_deref().unwrap_or_default();
-        let token = userinfo.trim_start_matches("app").trim_start_matches('@');
-        let mut url = format!("kubernetes://{token}default?server=https://{}", access.hosts());
+        let token_userinfo = userinfo.trim_start_matches("app").trim_start_matches('@');
+        let mut url = format!("kubernetes://{token_userinfo}default?server=https://{}", access.hosts());
         if access.userinfo.is_none() {
             url += &format!("&password_file={}", self.file("admin.token").display());
         }

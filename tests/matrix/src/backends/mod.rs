@@ -15,7 +15,8 @@ use lock_lab::{ETCD, KUBE_APISERVER, MARIADB, MINIO, POSTGRES, Program, REDIS, S
 use self::Kind::*;
 use crate::servers::{Options, Servers};
 
-/// A backend, or Redis Cluster, which has its own stored format.
+/// The kind of service that a test runs on. There is one for each backend. Redis Cluster is a separate kind, because it
+/// has its own stored format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants are the names of schemes")]
 #[non_exhaustive]
@@ -36,15 +37,15 @@ impl Kind {
     /// The backends on which a generic test runs.
     pub const ALL: &[Self] = &[File, Redis, Redlock, Etcd, ZooKeeper, Postgres, MySql, Kubernetes, S3];
 
-    /// The backends on which the second tier runs the short tests.
+    /// The backends on which the second tier of tests (`.ci/run`) runs the short tests.
     pub const FAST: &[Self] = &[File, Redis, Redlock, Etcd, Postgres];
 
-    /// Returns its URL scheme.
+    /// Returns the backend's URL scheme.
     pub fn scheme(self) -> String {
         format!("{self:?}").to_lowercase().replace("cluster", "+cluster")
     }
 
-    /// Returns the program of its servers.
+    /// Returns the backend's server program, or `None` if the backend has no server.
     pub fn program(self) -> Option<Program> {
         match self {
             File => None,

@@ -5,7 +5,7 @@ use lock_lab::{Port, Probe, RedisCluster, Server, ServerError, Setup, redis};
 
 use crate::servers::{Access, Options, PASSWORD, Servers};
 
-/// One server, or the independent ones of Redlock.
+/// A single Redis server, or the independent servers of a Redlock deployment.
 #[derive(Default)]
 struct Redis {
     servers: Vec<Server>,

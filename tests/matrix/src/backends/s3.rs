@@ -1,4 +1,4 @@
-//! MinIO, whose root user is `app` if there is a password.
+//! Deploys MinIO. If the options ask for a password, MinIO's root user is `app`.
 use std::process::Command;
 
 use lock_core::async_trait;
@@ -14,6 +14,7 @@ struct Minio {
 pub(super) async fn start(options: Options<'_>) -> Result<impl Servers + use<>, ServerError> {
     let server = Server::start(|port| setup(port, options)).await?;
     if options.tls.is_some() {
+        // A `Probe` cannot speak TLS, so check the server's health with openssl.
         let request = r"printf 'GET /minio/health/cluster HTTP/1.0\r\nHost: localhost\r\n\r\n'";
         let check = format!("{request} | openssl s_client -quiet -connect {} | grep '200 OK'", server.address());
         until(async || Command::new("sh").args(["-c", &check]).output().unwrap().status.success()).await;
@@ -34,6 +35,7 @@ fn setup(port: Port, options: Options<'_>) -> Setup {
     setup
         .with_file("certs/public.crt", std::fs::read_to_string(tls.path()).unwrap())
         .with_file("certs/private.key", std::fs::read_to_string(tls.key()).unwrap())
+        // The server responds to plain HTTP with an error that mentions HTTPS.
         .with_probe(Probe::new("GET / HTTP/1.0\r\n\r\n", "HTTPS"))
 }
 
