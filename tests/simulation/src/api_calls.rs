@@ -16,7 +16,8 @@ use crate::plan::{Ending, Wait};
 use crate::random::{chance, pick, skewed};
 use crate::scenario::Kind;
 
-/// Applies the plan's options to a lock, a semaphore or a set. They have the same methods, but no common trait.
+/// Applies the plan's options to a lock, a semaphore or a lock set. This is a macro because those types have the same
+/// methods, but no common trait.
 macro_rules! configure {
     ($op:expr, $target:expr) => {{
         let plan = &$op.plan;
@@ -31,7 +32,10 @@ macro_rules! configure {
     }};
 }
 
-/// Acquires, holds and releases `target`. `body` is for its `run`, and `leases` returns the leases of its guard.
+/// Acquires, holds and releases `target`.
+///
+/// If the plan uses `target.run`, then `body` is the closure that `run` receives. Otherwise the macro acquires a guard,
+/// and calls `leases` to get the guard's leases.
 macro_rules! acquire_and_hold {
     ($op:expr, $rng:expr, $target:expr, $body:expr, $leases:expr) => {{
         let target = configure!($op, $target);
@@ -84,11 +88,16 @@ pub(crate) async fn perform(op: &Operation, Client { locks, clock, .. }: &Client
         }
         Kind::RunOncePer | Kind::SucceedOncePer => {
             let job = Job::new(op, configure!(op, lock), clock);
-            if op.plan.is_loop { job.run_loop(rng).await } else { job.run_once(rng.bool()).await }
+            if op.plan.is_loop {
+                job.run_loop(rng).await
+            } else {
+                let succeeds = rng.bool();
+                job.run_once(succeeds).await
+            }
         }
         Kind::ForceRelease => {
-            let only = if rng.bool() { lock.inspect().await?.and_then(|holder| holder.token) } else { None };
-            lock.force_release(only).await.map(drop)
+            let only_token = if rng.bool() { lock.inspect().await?.and_then(|holder| holder.token) } else { None };
+            lock.force_release(only_token).await.map(drop)
         }
     }
 }
@@ -98,7 +107,7 @@ fn leases_of(op: &Operation, set: &LeaseSet) -> Vec<Arc<Lease>> {
     set.iter().cloned().collect()
 }
 
-/// Works under a guard, whether or not it is lost.
+/// Holds a guard for the planned time, and performs the planned manual extensions. Continues even if a lease is lost.
 async fn hold(op: &Operation, mut rng: Rng, leases: &[Arc<Lease>], extend: impl AsyncFn(Duration) -> Result<()>) {
     let world = &op.world;
     op.receive(leases);
@@ -112,9 +121,9 @@ async fn hold(op: &Operation, mut rng: Rng, leases: &[Arc<Lease>], extend: impl 
         let result = extend(ttl).await;
         op.log(format_args!("extend({ttl:?}) returns {:?}", result.as_ref().map_err(|error| error.kind())));
 
-        let granted = if world.scenario.services.iter().any(|service| service.halves_ttl) { ttl / 2 } else { ttl };
+        let granted_ttl = if world.scenario.services.iter().any(|service| service.halves_ttl) { ttl / 2 } else { ttl };
         // The client subtracts a margin for clock drift from the granted TTL.
-        let earliest_deadline = started_at + granted * 99 / 100 - Duration::from_millis(2);
+        let earliest_deadline = started_at + granted_ttl * 99 / 100 - Duration::from_millis(2);
         let mut held = leases.iter().filter(|lease| lease.is_held());
         let is_correct = match result {
             Ok(()) => {
@@ -167,42 +176,45 @@ async fn campaign(op: &Operation, election: Election, mut rng: Rng) -> Result<()
 async fn observe(op: &Operation, election: &Election) {
     let world = &op.world;
     let mut observer = election.observe();
-    let mut last = None;
-    let mut highest = None;
+    let mut last_reported = None;
+    let mut highest_token = None;
     let follow = async {
         while let Some(leader) = observer.next().await {
             if let Leader::Is(holder) = &leader
                 && holder.token.is_some()
             {
-                op.check(holder.token >= highest, "observes an earlier term after a later one");
-                // An earlier reader that has expired by one server's clock can still be live by another's.
+                op.check(holder.token >= highest_token, "observes an earlier term after a later one");
+                // If the servers' clocks differ, an earlier shared holder can have expired by one clock and still be
+                // live by another. The observer may then see its lower token later, so a shared holder's token does not
+                // count as the highest.
                 if holder.mode == Mode::Exclusive || world.scenario.clock_margin().is_zero() {
-                    highest = holder.token;
+                    highest_token = holder.token;
                 }
             }
-            last = Some(leader);
+            last_reported = Some(leader);
         }
     };
     // An observer reads the lock at least once a second.
     let lag = Duration::from_secs(1) + world.scenario.slack();
+    // `follow` completes only if the client is closed.
     let is_closed = timeout(op.plan.work + lag, follow).await.is_ok();
     let since = world.now().saturating_sub(lag);
     if is_closed || op.plan.is_starved() || !world.is_healthy(op.host, since) {
         return;
     }
-    check_last_observation(op, last, since);
+    check_last_observation(op, last_reported, since);
 }
 
-/// Checks that the `last` leader that an observer has reported reflects every change before `since`.
+/// Checks that an observer's latest report, `last`, reflects every change of the leader before the time `since`.
 fn check_last_observation(op: &Operation, last: Option<Leader>, since: Duration) {
     let ledger = op.world.ledger();
-    let leader = ledger.claims.iter().find(|record| {
+    let actual_leader = ledger.claims.iter().find(|record| {
         let Some(lease) = record.protected_lease() else { return false };
         lease.name().as_str() == op.name()
             && lease.mode() == Mode::Exclusive
-            && record.lease.as_ref().is_some_and(|lease| lease.received_at < since)
+            && record.lease.as_ref().is_some_and(|received| received.received_at < since)
     });
-    let is_current = match (leader, last) {
+    let is_current = match (actual_leader, last) {
         (Some(leader), Some(Leader::Is(holder))) => holder.owner == leader.claim.owner.to_string(),
         (Some(_), _) => false,
         (None, last) => matches!(last, Some(Leader::Nobody)) || ledger.busy_until(op.name()) >= since,

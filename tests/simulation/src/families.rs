@@ -28,7 +28,8 @@ pub(crate) fn scenario(family: Family, rng: &mut Rng) -> Scenario {
     scenario
 }
 
-/// Each seed enables only some faults and operations, so that no kind always masks another.
+/// Chooses the base scenario. Each seed enables only some kinds of fault and operation, so that the effects of one kind
+/// do not always hide those of another.
 fn near(rng: &mut Rng) -> Scenario {
     let ttl = Duration::from_millis(pick(rng, &[200, 200, 200, 1000, 1000, 1000, 3000, 3000, 10_000, 30_000]));
     let latency = Duration::from_millis(pick(rng, &[0, 1, 2]));
@@ -39,12 +40,13 @@ fn near(rng: &mut Rng) -> Scenario {
     if faults.contains(&Fault::ForceRelease) {
         kinds.push(Kind::ForceRelease);
     }
-    let count = pick(rng, &[0, 1, 2, 4, 4, 8, 8, 16]);
-    let mut episodes = Vec::from_iter((0..count).map(|_| episode(rng, &faults, ttl, hosts, service_count)));
+    let episode_count = pick(rng, &[0, 1, 2, 4, 4, 8, 8, 16]);
+    let mut episodes = Vec::from_iter((0..episode_count).map(|_| episode(rng, &faults, ttl, hosts, service_count)));
     episodes.sort_by_key(|episode| episode.start);
     Scenario {
         ttl,
-        // The default TTL is six times the default timeout. No response may be overdue without a fault.
+        // `ttl / 6` is the ratio between the default timeout and the default TTL. The lower bound ensures that no
+        // response is overdue unless there is a fault.
         op_timeout: pick(rng, &[Duration::from_secs(5), ttl, ttl / 6]).max(latency * 200),
         family: Family::Near,
         jitter: latency,
@@ -63,12 +65,13 @@ fn near(rng: &mut Rng) -> Scenario {
 }
 
 fn far(scenario: &mut Scenario, rng: &mut Rng) {
-    // A call has to fit into the last eighth of a TTL, which is the time for the last retry of an extension.
+    // The last retry of an extension has only the last eighth of the TTL. Limit the distance so that a call fits into
+    // that time.
     let farthest = (scenario.ttl / 100).saturating_sub(scenario.latency()).min(MILLISECOND * 100);
     scenario.distances.fill_with(|| skewed(rng, farthest));
     scenario.distances[0] = farthest;
     scenario.op_timeout = scenario.op_timeout.max(scenario.latency() * 200);
-    // Slower calls shorten the longest outage that a holder has to survive.
+    // Slower calls shorten the longest outage that a holder has to survive, so shorten the episodes to match.
     let excess = scenario.call_time() * 2;
     for episode in scenario.faults.episodes.iter_mut().filter(|episode| episode.end > episode.start + excess) {
         episode.end -= excess;
@@ -101,12 +104,13 @@ fn crowd(scenario: &mut Scenario, rng: &mut Rng) {
     scenario.kinds = pick(rng, &[&[Shared][..], &[Shared, Shared, Shared, Exclusive], &[Exclusive]]).to_vec();
     scenario.faults.episodes.retain(|episode| episode.service.is_none());
     record(scenario, rng);
-    // Only a delayed batch lets the release of a cancelled call overtake it.
-    if let Some(delay) = scenario.faults.episodes.first().filter(|episode| episode.fault == Fault::Delay) {
-        let cancellations = Episode { fault: Fault::Cancellation, percent: 30, ..delay.clone() };
+    // The release that follows a cancelled call can overtake that call only if the call's batch is delayed. So
+    // cancellations are injected only during an episode of delays.
+    if let Some(delays) = scenario.faults.episodes.first().filter(|episode| episode.fault == Fault::Delay) {
+        let cancellations = Episode { fault: Fault::Cancellation, percent: 30, ..delays.clone() };
         scenario.faults.episodes.insert(0, cancellations);
     } else if chance(rng, 25) {
-        // To the others, the holders and waiters of this host have crashed.
+        // All requests of one host are lost. To the other hosts, its holders and waiters appear to have crashed.
         let start = up_to(rng, scenario.ttl);
         let crash = Episode::everywhere(Fault::LostRequest, start..start + scenario.longest_ttl());
         scenario.faults.episodes = vec![Episode { host: Some(rng.usize(..scenario.hosts)), ..crash }];
@@ -153,7 +157,7 @@ fn takeover(scenario: &mut Scenario, rng: &mut Rng) {
         let at = up_to(rng, ttl * 8);
         scenario.faults.episodes.push(Episode::everywhere(Fault::ForceRelease, at..at));
         if rng.bool() {
-            // A holder on this host does not learn of the loss.
+            // Also partition one host, so that a holder on that host does not learn of the force-release.
             let partition = Episode::everywhere(Fault::Partition, at..at + up_to(rng, ttl * 2));
             scenario.faults.episodes.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..partition });
         }
@@ -243,7 +247,7 @@ fn episode(rng: &mut Rng, faults: &[Fault], ttl: Duration, hosts: usize, service
         delay: if has_delay { skewed(rng, ttl * 4) } else { Duration::ZERO },
     };
     if !fault.is_instant() && chance(rng, 25) {
-        // About the longest outage that a holder has to survive.
+        // Make the episode about as long as the longest outage that a holder has to survive.
         let length = ttl * pick(rng, &[1, 2]) / 2 - Duration::from_millis(12);
         return Episode { end: start + length, percent: 100, delay: Duration::ZERO, ..episode };
     }

@@ -11,11 +11,11 @@ pub(crate) enum Fault {
     LostResponse,
     /// The call fails immediately, and the request arrives later.
     Reset,
-    /// The request or the response is late, so that others overtake it.
+    /// The request or the response is delayed, so that other messages overtake it.
     Delay,
     /// The request arrives twice.
     Duplicate,
-    /// The call fails without effect, and may request a delay before the retry.
+    /// The call fails without effect. The error may ask the client to wait before it retries.
     Refusal,
     /// The call fails with `Denied`.
     Rejection,
@@ -27,17 +27,18 @@ pub(crate) enum Fault {
     Partition,
     LostNotification,
     SpuriousNotification,
-    /// All clocks advance, and no timer does.
+    /// The machine is suspended: all clocks advance, but timers do not.
     Suspend,
-    /// All clocks and timers advance, and no task runs.
+    /// The process stalls: all clocks and timers advance, but no task runs.
     Stall,
-    /// A service loses the grants of one lock. It also enables force-releases by clients.
+    /// A service loses the grants of one lock. If a seed enables this fault, the clients also call `force_release`.
     ForceRelease,
     /// A host closes its client, and continues with a new one.
     Close,
-    /// A service loses the grants of a lock just as a client receives one, or its takeover mark.
+    /// A service loses the grants of a lock just after a client has received a grant, or has raised the lock's takeover
+    /// mark.
     LostGrant,
-    /// An acquire is dropped as after a timeout, while the other calls of its batch continue.
+    /// An acquire call is dropped, as if it had timed out. The other calls in its batch continue.
     Cancellation,
 }
 
@@ -83,15 +84,15 @@ impl Fault {
 #[derive(Clone, Debug)]
 pub(crate) struct Episode {
     pub(crate) fault: Fault,
-    /// `None` means all hosts.
+    /// The affected host. `None` means all hosts.
     pub(crate) host: Option<usize>,
-    /// `None` means both services of a migration.
+    /// The affected service. `None` means all services, of which a migration has two.
     pub(crate) service: Option<usize>,
     pub(crate) start: Duration,
     pub(crate) end: Duration,
-    /// The percentage of the messages that it affects.
+    /// The percentage of the messages that the episode affects.
     pub(crate) percent: u8,
-    /// The longest delay that it adds to a call.
+    /// The longest delay that the episode adds to a call.
     pub(crate) delay: Duration,
 }
 
@@ -101,7 +102,7 @@ impl Episode {
         Self { fault, host: None, service: None, start, end, percent: 100, delay: Duration::ZERO }
     }
 
-    /// Returns when its last message has arrived.
+    /// Returns the time by which every message that the episode has delayed has arrived.
     pub(crate) fn drained_at(&self) -> Duration {
         self.end + self.delay
     }

@@ -35,9 +35,9 @@ pub(crate) struct Hosts {
     pub(crate) world: Arc<World>,
     pub(crate) services: Vec<Service>,
     pub(crate) config: Cell<Config>,
-    /// The clock of each host, followed by the clock of a migration's operator.
+    /// The clock of each host. The last clock is an extra one, for the operator who performs a migration.
     clocks: Vec<Clock>,
-    /// Each host's latest client is its current one.
+    /// All clients, in order of creation. A host's current client is the last one that belongs to it.
     pub(crate) clients: RefCell<Vec<Client>>,
 }
 
@@ -81,9 +81,9 @@ impl Hosts {
         self.connect(host);
         world.log(&[], format_args!("host {host}: closes its client, and continues with {:?}", self.config.get()));
         world.ledger().clients[old.number].closed_at = Some(started_at);
-        let reported = old.locks.close(deadline).await;
-        world.log(&[], format_args!("host {host}: close reports {reported:?}"));
-        safety::check_closed(world, old.number, &reported);
+        let unreleased = old.locks.close(deadline).await;
+        world.log(&[], format_args!("host {host}: close reports {unreleased:?}"));
+        safety::check_closed(world, old.number, &unreleased);
         if world.now() > started_at + deadline && !world.was_paused_since(started_at) {
             world.fail(None, format!("close on host {host} has exceeded its deadline of {deadline:?}"));
         }
@@ -117,6 +117,7 @@ impl Hosts {
         self.clients.borrow_mut().push(client);
     }
 
+    /// Adds a client on `host` to the ledger, and returns the client's number.
     fn register(&self, host: usize) -> usize {
         let clients = &mut self.world.ledger().clients;
         clients.push(ClientRecord { host, closed_at: None });

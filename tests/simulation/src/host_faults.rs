@@ -16,18 +16,18 @@ pub(crate) async fn inject_faults(hosts: Rc<Hosts>) {
     let mut restarts = Vec::new();
     for episode in &world.scenario.faults.episodes {
         world.sleep_until(episode.start).await;
-        let left = episode.end.saturating_sub(world.now());
-        if left.is_zero() && !episode.fault.is_instant() {
-            // The episode has ended during a pause.
+        let time_left = episode.end.saturating_sub(world.now());
+        if time_left.is_zero() && !episode.fault.is_instant() {
+            // An earlier suspend or stall has lasted beyond the end of this episode.
             continue;
         }
         world.log(&[], format_args!("FAULT {episode}"));
         if episode.fault.is_pause() {
-            safety::record_pause(world, left);
+            safety::record_pause(world, time_left);
         }
         match (episode.fault, episode.host) {
-            (Fault::Suspend, _) => hosts.suspend(left),
-            (Fault::Stall, _) => advance(left).await,
+            (Fault::Suspend, _) => hosts.suspend(time_left),
+            (Fault::Stall, _) => advance(time_left).await,
             (Fault::ForceRelease, _) => {
                 let service = &hosts.services[rng.usize(..hosts.services.len())];
                 if let Some(name) = rng.choice(service.held()) {

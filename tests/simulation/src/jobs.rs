@@ -26,6 +26,7 @@ impl<'a> Job<'a> {
 
     pub(crate) async fn run_once(&self, succeeds: bool) -> Result<()> {
         let Self { op, lock, period_length, .. } = self;
+        // As in lock-core, a run that starts at most this long before a period counts for that period.
         let tolerance = (*period_length / 4).min(Duration::from_secs(15));
         let period = self.period_in(tolerance);
         let ends_at = op.world.now() + self.time_left(period);
@@ -93,7 +94,8 @@ impl<'a> Job<'a> {
         if self.op.plan.kind == Kind::SucceedOncePer { job.record_on_success() } else { job }
     }
 
-    /// Returns the period that this host's clock will show after `delay`.
+    /// Returns the period that this host's clock will be in after `delay`. A period is identified by its start, in
+    /// seconds of Unix time.
     fn period_in(&self, delay: Duration) -> u64 {
         let seconds = (self.clock.unix_time() + delay).as_secs();
         seconds - seconds % self.period_length.as_secs()

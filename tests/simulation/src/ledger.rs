@@ -1,4 +1,5 @@
-//! What is true in a run: the tasks' operations, their leases, and what the services store. The checks compare these.
+//! The ground truth of a run: the tasks' operations, their leases, and what the services store. The checks compare
+//! these records with each other.
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -8,15 +9,16 @@ use lock_core::{Claim, FencingToken, Lease, LockName, Mode, OwnerId};
 use crate::plan::Plan;
 use crate::scenario::Kind;
 
-/// Records are never removed, and their indices are the numbers that a trace shows.
+/// The records of a run. None is ever removed, so a record's index identifies it. A trace shows that index as the
+/// number of the client, operation or claim.
 #[derive(Default)]
 pub(crate) struct Ledger {
     pub(crate) clients: Vec<ClientRecord>,
     pub(crate) operations: Vec<OperationRecord>,
     pub(crate) claims: Vec<ClaimRecord>,
-    /// Owner IDs are random, so nothing may depend on their values.
+    /// The number of the claim with each owner ID. Owner IDs are random, so nothing may depend on their values.
     by_owner: HashMap<OwnerId, usize>,
-    /// The operation that has used up each period.
+    /// For each period, the operation whose run counts for it. No other operation may run that period.
     pub(crate) periods: HashMap<JobPeriod, usize>,
     pub(crate) raises: Vec<Raise>,
     pub(crate) requests: usize,
@@ -27,7 +29,7 @@ pub(crate) struct Ledger {
 pub(crate) struct JobPeriod {
     pub(crate) lock: &'static str,
     pub(crate) kind: Kind,
-    /// In seconds of Unix time.
+    /// The start of the period, in seconds of Unix time.
     pub(crate) start: u64,
 }
 
@@ -35,8 +37,8 @@ pub(crate) struct JobPeriod {
 pub(crate) struct Raise {
     pub(crate) name: String,
     pub(crate) to: u64,
-    /// The client's operation that holds the lock for this job. `None` if that is ambiguous: after a force-release, two
-    /// operations can consider themselves the holder.
+    /// The operation that sent the request, which is identified as the client's operation that holds the job's lock.
+    /// `None` if that is ambiguous: after a force-release, two operations can both consider themselves the holder.
     pub(crate) operation: Option<usize>,
     pub(crate) sent_at: Duration,
     pub(crate) confirmed_at: Option<Duration>,
@@ -51,10 +53,10 @@ pub(crate) struct OperationRecord {
     pub(crate) plan: Plan,
     pub(crate) client: usize,
     pub(crate) started_at: Duration,
-    /// When it received its first lease or its result, or was cancelled.
+    /// When the operation received its first lease or its result, or was cancelled.
     pub(crate) wait_ended_at: Option<Duration>,
     pub(crate) ended_at: Option<Duration>,
-    /// The periods in which its job has started.
+    /// The periods in which the operation's job has started.
     pub(crate) periods: Vec<u64>,
 }
 
@@ -62,7 +64,8 @@ pub(crate) struct ClaimRecord {
     /// The claim as of its latest request.
     pub(crate) claim: Claim,
     pub(crate) client: usize,
-    /// `None` for an order, and for the locks of a migration's operator.
+    /// The operation that made the claim. `None` for the claims of the `orders` module, and for those of a migration's
+    /// operator.
     pub(crate) operation: Option<usize>,
     /// The claim's state at each service.
     pub(crate) stored: [Stored; 2],
@@ -70,13 +73,14 @@ pub(crate) struct ClaimRecord {
     pub(crate) first_request_at: Duration,
     pub(crate) last_request_at: Duration,
     pub(crate) first_granted_at: Option<Duration>,
-    /// Whether a retry of its acquire was granted after its force-release.
+    /// Whether the claim was force-released, and then granted again when its acquire request was retried.
     pub(crate) was_granted_again: bool,
     pub(crate) force_released_at: Option<Duration>,
     pub(crate) has_panicked: bool,
     /// Whether a release was rejected or has panicked. The claim can then only expire.
     pub(crate) is_abandoned: bool,
-    /// Whether a request took effect after its call had ended. The client cannot know when the claim expires then.
+    /// Whether a request took effect after its call had ended. In that case, the client cannot know when the claim
+    /// expires.
     pub(crate) had_late_request: bool,
 }
 
@@ -85,7 +89,7 @@ pub(crate) struct ClaimRecord {
 pub(crate) struct Stored {
     /// When the grant expires by the fastest server clock. `None` if the claim was never granted.
     pub(crate) granted_until: Option<Duration>,
-    /// On a store, until when the slowest clock can show the grant as live.
+    /// The time until which the slowest server clock can still show the grant as live. Only a store sets this.
     pub(crate) blocks_until: Duration,
     pub(crate) queued_until: Duration,
     pub(crate) release_sent_at: Option<Duration>,
@@ -97,14 +101,15 @@ pub(crate) struct LeaseRecord {
     pub(crate) lease: Weak<Lease>,
     pub(crate) token: FencingToken,
     pub(crate) received_at: Duration,
-    /// Set when the lease has ended: the time from which the service need not store its grant.
+    /// The time after which the service no longer needs to store the lease's grant. `None` until the lease has ended.
     pub(crate) needed_until: Option<Duration>,
-    /// Whether its deadline has passed during a pause, in which the holder may have seen it as lost.
+    /// Whether the lease's deadline has passed during a suspend or stall. The holder may then have seen the lease as
+    /// lost.
     pub(crate) has_expired: bool,
 }
 
 impl Ledger {
-    /// Returns the number of `claim`, which is recorded with its first request.
+    /// Returns the number of `claim`. On the claim's first request, also adds a record for it.
     pub(crate) fn register(&mut self, claim: &Claim, client: usize, now: Duration) -> usize {
         if let Some(number) = self.number_of(claim.owner) {
             return number;
@@ -138,7 +143,8 @@ impl Ledger {
         claim.operation.map(|operation| &self.operations[operation].plan)
     }
 
-    /// Returns when the last grant of `name` has ended or will expire, or else when the last waiter has left.
+    /// Returns the time until which the lock `name` is busy. That is when its last grant ended or will expire, or when
+    /// its last waiter left, whichever is later.
     pub(crate) fn busy_until(&self, name: &str) -> Duration {
         let claims = self.claims.iter().filter(|record| record.name().as_str() == name);
         claims.map(ClaimRecord::busy_until).max().unwrap_or_default()
@@ -150,7 +156,7 @@ impl Ledger {
         claims.filter(|claim| !claim.name().as_str().contains("/gate")).filter_map(|claim| claim.first_granted_at).max()
     }
 
-    /// Returns the claims of other operations for the lock of `operation`.
+    /// Returns the claims that other operations have made for the same lock as `operation`.
     pub(crate) fn rivals(&self, operation: usize) -> impl Iterator<Item = &ClaimRecord> {
         let name = self.operations[operation].plan.name();
         self.claims.iter().filter(move |claim| claim.operation != Some(operation) && claim.name().as_str() == name)
@@ -185,13 +191,14 @@ impl ClaimRecord {
         self.was_granted_again = self.force_released_at.is_some();
     }
 
-    /// Returns until when this claim can make others wait.
+    /// Returns the time until which this claim can make other claims wait.
     pub(crate) fn busy_until(&self) -> Duration {
         let mut latest = Duration::ZERO;
         for stored in &self.stored {
             let is_unreleased = stored.granted_until.is_some() && stored.release_sent_at.is_none();
             if is_unreleased && self.force_released_at.is_some() {
-                // The other tasks of its client wait until the holder has noticed the force-release.
+                // Other tasks of the same client wait until the holder notices the force-release, and that time is not
+                // known yet.
                 return Duration::MAX;
             }
             latest = latest
@@ -207,7 +214,8 @@ impl ClaimRecord {
         self.lease.as_ref()?.lease.upgrade().filter(|lease| lease.is_held())
     }
 
-    /// Like [`held_lease`](Self::held_lease), unless a force-release has voided its guarantees.
+    /// Like [`held_lease`](Self::held_lease), but returns `None` after a force-release, which voids the lease's
+    /// guarantees.
     pub(crate) fn protected_lease(&self) -> Option<Arc<Lease>> {
         let lease = self.held_lease()?;
         if self.force_released_at.is_some() { None } else { Some(lease) }

@@ -1,4 +1,5 @@
-//! What must happen in time. Most of these checks apply only where no fault explains a delay or a failure.
+//! The liveness checks: what must happen within a time limit. Most of them apply only if no fault explains a delay or a
+//! failure.
 use std::time::Duration;
 
 use lock_core::internal::tolerated_outage;
@@ -10,22 +11,24 @@ use crate::scenario::Kind;
 use crate::seed::Family;
 use crate::world::{World, check};
 
-/// How long a client takes to act on a notification. It starts to watch a grant after 100 ms.
+/// How long a client may take to act on a notification. A client starts to watch a grant only after 100 ms.
 const NOTIFICATION_TIME: Duration = Duration::from_millis(100);
 
 /// The longest interval between two requests of a waiter.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long lock-record reserves a free lock for waiters that do not respond.
+/// The length of a turn: how long lock-record reserves a free lock for waiters that do not respond.
 const TURN: Duration = Duration::from_secs(3);
 
-/// How long a semaphore's waiter may take to find a free slot that the gate's holder does not try.
+/// How long a semaphore's waiter may take to find a free slot. The slowest case is a slot that the waiter at the head
+/// of the queue, which holds the semaphore's gate, does not try.
 const SLOT_SEARCH_TIME: Duration = Duration::from_secs(7);
 
 /// How long a client takes to notice a suspend.
 const SUSPEND_DETECTION_TIME: Duration = Duration::from_millis(125);
 
-/// Checks how and when the wait of operation `number` has ended: with a lease, without one, or with an error.
+/// Checks how and when the wait of operation `number` has ended. `has_lease` is `Ok(true)` if the wait ended with a
+/// lease, `Ok(false)` if it ended without one, and `Err` if it failed.
 pub(crate) fn check_wait(world: &World, number: usize, has_lease: Result<bool, &Error>) {
     let ledger = world.ledger();
     let operation = &ledger.operations[number];
@@ -47,24 +50,26 @@ pub(crate) fn check_wait(world: &World, number: usize, has_lease: Result<bool, &
 fn longest_wait(world: &World, operation: &OperationRecord) -> Option<Duration> {
     let scenario = &world.scenario;
     let OperationRecord { plan, started_at, .. } = operation;
-    // A takeover's requests can outlast the wait, and a late one can restart its delay.
+    // After a fault, a takeover has no time limit: its requests can outlast the wait, and a late request can restart
+    // the takeover delay.
     let is_takeover_slow = scenario.has_takeover_delays() && !world.is_settled(*started_at);
     if plan.is_starved() || plan.kind.is_periodic() || world.was_paused_since(*started_at) || is_takeover_slow {
         return None;
     }
 
-    // Each response of a store restarts the timeout of a slow call, for up to one TTL.
+    // On a store, each response restarts the timeout of a slow call. That can prolong the call by up to one TTL.
     let is_store_slow = scenario.store().is_some() && world.has_faults_since(*started_at);
     let attempt_time = if is_store_slow { scenario.op_timeout + plan.ttl } else { scenario.op_timeout };
     let attempts = plan.permits.max(plan.names.len()) as u32;
     let wait = plan.wait.limit();
     let limit = if wait.is_zero() { attempt_time * attempts } else { wait };
-    // A set waits briefly for its rollback.
+    // If a lock set fails, it waits briefly for the release of the locks that it has already acquired.
     let rollback = if plan.kind == Kind::Set { scenario.op_timeout / 10 } else { Duration::ZERO };
     Some(limit.saturating_add(rollback + scenario.takeover_time() + scenario.slack()))
 }
 
-/// Returns whether `operation` may end now without a lease, and without reporting a failure of the service.
+/// Returns whether `operation` may now report that the lock is contended. That means ending without a lease, and
+/// without an error that blames the service.
 fn may_report_contention(world: &World, ledger: &Ledger, operation: &OperationRecord) -> bool {
     if is_in_outage(world, ledger, operation) {
         return false;
@@ -119,7 +124,8 @@ fn is_interrupted_takeover(ledger: &Ledger, number: usize, error: &Error) -> boo
         && ledger.claims.iter().any(|claim| claim.operation == Some(number) && claim.force_released_at.is_some())
 }
 
-/// Only a limited number of later operations overtake a writer in a crowd.
+/// Checks that only a limited number of later operations have overtaken operation `number`. This applies only to a
+/// writer (an exclusive acquire) in the `Crowd` family.
 pub(crate) fn check_fairness(world: &World, number: usize) {
     let scenario = &world.scenario;
     let ledger = world.ledger();
@@ -128,7 +134,8 @@ pub(crate) fn check_fairness(world: &World, number: usize) {
         return;
     }
     let Some(claim) = ledger.claims.iter().find(|claim| claim.operation == Some(number)) else { return };
-    // The writer needs time to notice that it is overtaken, conflict a few times, and request a pause.
+    // Overtaking counts only from `queued_by`. Before that, the writer needs time to notice that it is being overtaken,
+    // to have a few writes conflict, and to ask the other clients to pause their writes.
     let queued_by = claim.first_request_at + POLL_INTERVAL.min(plan.ttl / 3) + scenario.call_time() * 3;
     let overtaken =
         ledger.claims.iter().filter(|claim| claim.lease.is_some() && claim.first_request_at > queued_by).count();
@@ -137,12 +144,12 @@ pub(crate) fn check_fairness(world: &World, number: usize) {
     check!(world, plan.name(), is_fair, "op {number} was overtaken {overtaken} times");
 }
 
-/// Returns whether the wait for a lock has ended in an outage that its client must have noticed.
+/// Returns whether the wait of `operation` is ending during an outage that its client must have noticed.
 fn is_in_outage(world: &World, ledger: &Ledger, operation: &OperationRecord) -> bool {
     let scenario = &world.scenario;
     let now = world.now();
-    let overdue = scenario.op_timeout / 10 + scenario.slack();
-    let since = now.saturating_sub(scenario.recovery_time() + overdue);
+    let overdue_after = scenario.op_timeout / 10 + scenario.slack();
+    let since = now.saturating_sub(scenario.recovery_time() + overdue_after);
     let is_held_locally = ledger.claims.iter().any(|record| {
         record.client == operation.client
             && record.name().as_str() == operation.plan.name()
@@ -155,12 +162,13 @@ fn is_in_outage(world: &World, ledger: &Ledger, operation: &OperationRecord) -> 
     matches!(operation.plan.kind, Kind::Exclusive | Kind::Shared)
         && !operation.plan.is_starved()
         && !is_held_locally
-        && now > operation.started_at + overdue * 2
+        && now > operation.started_at + overdue_after * 2
         && !world.was_paused_since(since)
         && is_partitioned
 }
 
-/// Checks why and when the holder of claim `number` has lost a lease of `ttl`, which was valid until `deadline`.
+/// Checks why and when the holder of claim `number` has lost its lease. The lease had the TTL `ttl`, and was valid
+/// until `deadline`.
 pub(crate) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: Duration, deadline: Duration) {
     let now = world.now();
     let ledger = world.ledger();
@@ -173,11 +181,13 @@ pub(crate) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: 
         LossReason::Expired if plan.auto_extend && is_tolerated(world, client.host, ttl) => {
             let since = now.saturating_sub(ttl);
             let load = world.load();
-            // An outage can leave time for only one attempt. Conflicts among a client's own writes are no excuse.
+            // An outage can leave time for only one attempt to extend, so a single conflict can cost the lease. The
+            // conflict must be with another client: conflicts among a client's own writes do not explain a loss.
             let has_conflicted_after_fault = world.has_faults_since(since)
                 && load.has_conflicted(client.host, since)
                 && load.has_other_writer(name, record.client, since);
-            // An acquire that has waited for a batch on a dead connection can be granted too late for an extension.
+            // An acquire can be stuck behind a batch on a dead connection. Its grant can then arrive too late for the
+            // client to extend it in time.
             let was_granted_late = world.scenario.store().is_some()
                 && granted_at > since + ttl / 2
                 && world.has_host_faults_since(client.host, since);
@@ -200,7 +210,8 @@ pub(crate) fn check_loss(world: &World, number: usize, reason: LossReason, ttl: 
     check!(world, name, is_in_time, "claim {number} has learned only now that its lease expired at {deadline:?}");
 }
 
-/// Returns whether the faults of `host` during the last `ttl` fit into an outage that a holder has to survive.
+/// Returns whether a holder has to survive the faults that affected `host` during the last `ttl`. It has to if they all
+/// fit into one outage of the tolerated length.
 fn is_tolerated(world: &World, host: usize, ttl: Duration) -> bool {
     let now = world.now();
     let recent = world.scenario.faults.between(now.saturating_sub(ttl), now);
@@ -212,7 +223,7 @@ fn is_tolerated(world: &World, host: usize, ttl: Duration) -> bool {
     outage <= tolerated_outage(ttl).min(ttl / 2)
 }
 
-/// Checks that nothing is overdue. It runs periodically.
+/// Checks that nothing is overdue. The run calls this periodically.
 pub(crate) fn check_progress(world: &World) {
     let ledger = world.ledger();
     for (number, record) in ledger.claims.iter().enumerate() {
@@ -232,15 +243,16 @@ pub(crate) fn check_progress(world: &World) {
     }
 }
 
-/// A client removes a claim that no task needs, and does not leave it to expire.
+/// Checks that a client removes a claim that no task needs, instead of leaving it to expire.
 fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRecord) {
     let Some(operation) = record.operation.map(|operation| &ledger.operations[operation]) else { return };
     // The client stops retrying a release once the claim should have expired.
     let has_given_up = record.had_late_request
         && record.stored.iter().any(|stored| stored.release_sent_at.is_some() && !stored.has_release_arrived);
     let host = ledger.clients[record.client].host;
-    let wait = if record.has_panicked {
-        // The release waits for the lease's deadline, on a timer that a suspend stops.
+    let release_delay = if record.has_panicked {
+        // After a panic, the release waits for the lease's deadline. A suspend stops the timer for that wait, so no
+        // limit applies after a pause.
         if world.was_paused_since(operation.started_at) {
             return;
         }
@@ -252,7 +264,7 @@ fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRe
         world.scenario.op_timeout / 10
     };
     let takeover = if record.lease.is_some() { Duration::ZERO } else { world.scenario.takeover_time() };
-    let since = world.now().saturating_sub(wait + takeover + world.scenario.slack());
+    let since = world.now().saturating_sub(release_delay + takeover + world.scenario.slack());
     let is_overdue = needed_until(record, operation).is_some_and(|until| until < since)
         && !record.is_abandoned
         && !has_given_up
@@ -260,7 +272,7 @@ fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRe
     check!(world, record.name().as_str(), !is_overdue, "claim {number} is still stored, although no task needs it");
 }
 
-/// Returns until when `operation` needs its claim, or `None` if that is not known yet.
+/// Returns the time until which `operation` needs its claim, or `None` if that time is not known yet.
 fn needed_until(record: &ClaimRecord, operation: &OperationRecord) -> Option<Duration> {
     if let Some(lease) = &record.lease {
         return lease.needed_until;
@@ -269,7 +281,7 @@ fn needed_until(record: &ClaimRecord, operation: &OperationRecord) -> Option<Dur
     if plan.kind == Kind::Election {
         operation.ended_at
     } else if plan.kind.is_periodic() {
-        // A job that is skipped has received its guard, so `min_hold` applies.
+        // Even a job that skips its period has received a guard, so `min_hold` applies.
         let skipped_at = if plan.is_loop { operation.ended_at? } else { operation.wait_ended_at? };
         Some(skipped_at + plan.min_hold)
     } else {
@@ -277,7 +289,8 @@ fn needed_until(record: &ClaimRecord, operation: &OperationRecord) -> Option<Dur
     }
 }
 
-/// A holder learns of a force-release by a notification, or else at its next extension.
+/// Checks that a holder learns of a force-release in time. It learns from a notification if the services send them, and
+/// otherwise from its next extension.
 fn check_eviction(world: &World, ledger: &Ledger, number: usize, force_released_at: Duration) {
     let record = &ledger.claims[number];
     let Some(lease) = record.held_lease() else { return };
@@ -294,7 +307,7 @@ fn check_eviction(world: &World, ledger: &Ledger, number: usize, force_released_
     check!(world, record.name().as_str(), !is_overdue, "claim {number} has not noticed its force-release");
 }
 
-/// A lock does not stay free while a task waits for it.
+/// Checks that a lock does not stay free while a task waits for it.
 fn check_waiter(world: &World, ledger: &Ledger, number: usize, operation: &OperationRecord) {
     let plan = &operation.plan;
     let name = plan.name();
@@ -308,8 +321,9 @@ fn check_waiter(world: &World, ledger: &Ledger, number: usize, operation: &Opera
     let limit = if plan.kind == Kind::Permit {
         SLOT_SEARCH_TIME
     } else {
-        // A watch from the time of a fault may be dead, and its waiter may be ahead of this one.
-        let oldest = ledger.operations.iter().find(|operation| operation.ended_at.is_none()).unwrap_or(operation);
+        // A watch that started during a fault may be dead, and the waiter that owns it may be ahead of this waiter. So
+        // count on notifications only if no fault has affected the oldest running operation.
+        let oldest = ledger.operations.iter().find(|other| other.ended_at.is_none()).unwrap_or(operation);
         let is_notified = world.scenario.has_notifications() && world.is_settled(oldest.started_at);
         let polling = POLL_INTERVAL.min(world.scenario.longest_ttl() / 3);
         if is_notified { NOTIFICATION_TIME } else { polling }
@@ -322,7 +336,8 @@ fn check_waiter(world: &World, ledger: &Ledger, number: usize, operation: &Opera
     check!(world, name, !is_overdue, "op {number} still waits for {name}, which has been free since {free_since:?}");
 }
 
-/// The waiters of other hosts delay a writer in a crowd by only one turn, whatever has happened to them.
+/// Checks that waiters on other hosts delay a writer by at most one `TURN`, even if those waiters have crashed or
+/// suffered other faults. This applies only to the `Crowd` family.
 fn check_reservation(world: &World, ledger: &Ledger, number: usize, operation: &OperationRecord) {
     let scenario = &world.scenario;
     if scenario.family != Family::Crowd || operation.plan.kind != Kind::Exclusive {

@@ -2,7 +2,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The number of queued requests that the scenario's latency includes.
+/// How many requests may be queued at a service without counting as a delay. The scenario's latency already includes
+/// the time for that many.
 pub(crate) const USUAL_QUEUE: u32 = 2;
 
 /// lock-record's longest backoff after a conflict.
@@ -10,18 +11,19 @@ const CONFLICT_BACKOFF: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 pub(crate) struct Load {
-    /// When each service has handled all requests that have arrived.
+    /// For each service, the time at which it will have handled all requests that have arrived so far.
     busy_until: [Duration; 2],
-    /// By host, until when a queue that was longer than usual has delayed it.
+    /// For each host, the time until which an unusually long queue has delayed it.
     queued_until: BTreeMap<usize, Duration>,
-    /// By host, until when a conflict has delayed it.
+    /// For each host, the time until which a write conflict has delayed it.
     conflicts_until: BTreeMap<usize, Duration>,
-    /// By record and client, the time of the last write.
+    /// For each record's name, the time at which each client last wrote the record.
     writes: BTreeMap<String, BTreeMap<usize, Duration>>,
 }
 
 impl Load {
-    /// Returns when `service` has handled a request that arrives `now`, and takes `time`.
+    /// Queues a request from `host` that arrives at `now` and takes `time` to handle. Returns the time at which
+    /// `service` will have handled it.
     pub(crate) fn enqueue(&mut self, host: usize, service: usize, now: Duration, time: Duration) -> Duration {
         let done_at = self.busy_until[service].max(now) + time;
         self.busy_until[service] = done_at;

@@ -27,9 +27,10 @@ pub(crate) async fn migrate(hosts: Rc<Hosts>) {
     let mut config = Config::Migrating;
     for step in 0..pick(rng, &[1, 1, 2, 3]) {
         let is_back = step % 2 == 1;
+        let skips_copy = false;
         let status = loop {
             sleep(up_to(rng, world.scenario.ttl * 2)).await;
-            match migration.switch(is_back, false).await {
+            match migration.switch(is_back, skips_copy).await {
                 Ok(status) => break status,
                 Err(error) if error.kind() == ErrorKind::InvalidConfig => {
                     return world.fail(None, format!("the switch is refused: {error}"));

@@ -1,4 +1,4 @@
-//! Shows each call of a client's backend to the checks and the trace.
+//! A wrapper around a client's backend, which reports the backend's calls to the checks and to the trace.
 use std::fmt;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl ObservedBackend {
         response
     }
 
-    /// Raises `name`, the takeover mark of `lock`.
+    /// Raises the watermark `name`, which is the takeover mark of `lock`.
     async fn raise_mark(&self, lock: &LockName, name: &LockName, to: u64) -> Result<u64> {
         let Network { world, client, host, service, .. } = &*self.network;
         let response = AssertUnwindSafe(self.backend.raise_watermark(name, to)).catch_unwind().await;
@@ -157,6 +157,7 @@ impl Backend for ObservedBackend {
         if let Some(lock) = name.as_str().strip_prefix(TAKEOVER_MARK_PREFIX) {
             return self.raise_mark(&lock.parse()?, name, to).await;
         }
+        // Raising a watermark to 0 only reads it.
         if to == 0 {
             return self.backend.raise_watermark(name, to).await;
         }

@@ -1,4 +1,4 @@
-//! Records the steps of one operation in the ledger, and shows each to the checks.
+//! Records the steps of one operation in the ledger, and runs the checks for each step.
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +41,8 @@ impl Operation {
         self.plan.name()
     }
 
-    /// Selects between two methods with the same behavior.
+    /// Returns which of two equivalent API methods this operation should call. Every second operation uses the
+    /// alternate one.
     pub(crate) fn uses_alternate_api(&self) -> bool {
         self.number % 2 == 1
     }
@@ -57,7 +58,7 @@ impl Operation {
         }
     }
 
-    /// Records leases that the API has just returned, and follows them to their end.
+    /// Records leases that the API has just returned. For each lease, spawns a task that checks it until it ends.
     pub(crate) fn receive(&self, leases: &[Arc<Lease>]) {
         for lease in leases {
             let claim = safety::check_new_lease(&self.world, self.number, lease);
@@ -68,7 +69,8 @@ impl Operation {
         self.end_wait(has_lease);
     }
 
-    /// Works in a body that is dropped when a lease is lost.
+    /// Simulates the work in a closure such as that of `run`. The client must drop this future if one of the leases is
+    /// lost.
     pub(crate) async fn work(&self, leases: Vec<Arc<Lease>>) {
         self.receive(&leases);
         sleep(self.plan.work).await;
@@ -91,7 +93,7 @@ impl Operation {
         }
     }
 
-    /// `result` is `None` after a cancellation.
+    /// Records the end of the operation. `result` is `None` if the operation was cancelled.
     pub(crate) fn end(&self, result: Option<Result<()>>) {
         match &result {
             Some(Ok(())) => self.log(format_args!("ends")),
@@ -112,6 +114,8 @@ impl Operation {
     }
 }
 
+/// Checks each new deadline of `lease`, and the reason if the lease is lost. Then records until when its grant is
+/// needed.
 async fn follow_lease(world: Arc<World>, claim: usize, lease: Arc<Lease>, mut deadline: Duration, min_hold: Duration) {
     while lease.is_held() {
         deadline = safety::check_deadline(&world, claim, &lease);

@@ -1,4 +1,5 @@
-//! Orders that arrive at host 0 at a steady rate, each with its own lock. A backlog must not outlast its outage.
+//! A workload of orders that arrive at host 0 at a steady rate. Each order acquires its own lock. The check is that the
+//! backlog from an outage clears soon after the outage ends.
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +16,10 @@ use crate::world::World;
 /// How long an order waits for its lock.
 const WAIT: Duration = Duration::from_secs(10);
 
-/// How long after the outage orders have to be served again.
+/// Orders must be served at nearly their arrival rate once this time has passed since the end of the outage.
 const RECOVERY_TIME: Duration = Duration::from_secs(15);
 
-/// How long the orders are then counted.
+/// The length of the window in which served orders are counted. The window starts after `RECOVERY_TIME`.
 const WINDOW: Duration = Duration::from_secs(5);
 
 pub(crate) async fn arrive(hosts: Rc<Hosts>, interval: Duration) {
@@ -41,7 +42,7 @@ pub(crate) async fn arrive(hosts: Rc<Hosts>, interval: Duration) {
     }
 }
 
-/// Returns when the order was served.
+/// Serves one order, and returns the time at which it was done.
 async fn serve(world: Arc<World>, lock: Lock) -> Result<Duration> {
     let guard = lock.wait(WAIT).await?;
     let number = world.ledger().number_of(guard.owner()).expect("a lease needs a request");

@@ -1,6 +1,7 @@
 //! The checks of periodic jobs: no period runs twice, and none is skipped without a cause.
 //!
-//! A period is identified by its start in Unix time, which is also the watermark that records it.
+//! A period is identified by its start in Unix time. A client records a period by raising the job's watermark to that
+//! value.
 use std::ops::Range;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::plan::Wait;
 use crate::scenario::Kind;
 use crate::world::World;
 
-/// Records that `client` sends a request to raise a watermark, and returns its number.
+/// Records that `client` sends a request to raise a watermark, and returns the request's number.
 pub(crate) fn record_raise(world: &World, client: usize, name: &LockName, to: u64) -> usize {
     let ledger = &mut *world.ledger();
     let name = name.to_string();
@@ -45,7 +46,7 @@ pub(crate) fn check_start(op: &Operation, period: u64, lease: &Lease) {
     ledger.operations[op.number].periods.push(period);
     let claim = &ledger.claims[ledger.number_of(lease.owner()).expect("a lease needs a request")];
     let recorded_at = raises(ledger, op, period).filter_map(|raise| raise.confirmed_at).min();
-    // In a migration, one confirmed request does not yet record a period.
+    // Skip this check in a migration, where a single confirmed request is not enough to record a period.
     if !op.world.scenario.is_migration()
         && let Some(recorded_at) = recorded_at
         && let Some(granted_at) = claim.first_granted_at
@@ -53,7 +54,8 @@ pub(crate) fn check_start(op: &Operation, period: u64, lease: &Lease) {
         op.check(recorded_at >= granted_at, "runs a period that was recorded");
     }
     if op.plan.kind == Kind::RunOncePer {
-        // Otherwise another holder could have found the period unrecorded too.
+        // The operation must have recorded the period before it lost its grant. Otherwise another holder could also
+        // have found the period unrecorded, and run it too.
         let lost_at = if claim.was_granted_again { None } else { claim.force_released_at };
         let is_under_grant = |raise: &Raise| lost_at.is_none_or(|lost_at| raise.sent_at <= lost_at);
         let is_recorded = raises(ledger, op, period).any(is_under_grant) && recorded_at.is_some();
@@ -61,7 +63,8 @@ pub(crate) fn check_start(op: &Operation, period: u64, lease: &Lease) {
     }
 }
 
-/// Records that `op` has started its job, or has succeeded if only a success counts.
+/// Records that `op` has run `period`, and checks that no other operation has. A `RunOncePer` job counts as run when it
+/// starts, and a `SucceedOncePer` job when it succeeds.
 pub(crate) fn check_once(op: &Operation, period: u64) {
     let job_period = JobPeriod { lock: op.name(), kind: op.plan.kind, start: period };
     let earlier_run = op.world.ledger().periods.insert(job_period, op.number);
@@ -70,24 +73,26 @@ pub(crate) fn check_once(op: &Operation, period: u64) {
     }
 }
 
-/// Checks a single run that has reported a skip. It may wait until `waits_until`, and start until `ends_at`.
+/// Checks that a single run had a cause to skip `period`. The run may wait for the lock until `waits_until`, and may
+/// start its job until `ends_at`.
 pub(crate) fn check_skip(op: &Operation, period: u64, waits_until: Duration, ends_at: Duration) {
     let ledger = op.world.ledger();
     let now = op.world.now();
     let started_at = ledger.operations[op.number].started_at;
-    let waits_until = match op.plan.wait {
+    let wait_deadline = match op.plan.wait {
         Wait::None => started_at,
         Wait::For(wait) => waits_until.min(started_at + wait),
         Wait::Unlimited => waits_until,
     };
-    // A waiter that is ahead finds the lock free at its next poll.
+    // A rival that is only waiting also counts as contention: it is ahead in the queue, and finds the lock free only at
+    // its next poll.
     let was_ahead = |claim: &ClaimRecord| {
         let waits = claim.first_granted_at.is_none() && claim.claim.may_queue;
         claim.busy_until() >= started_at || (waits && claim.last_request_at + poll_time(&op.world) >= started_at)
     };
     let was_contended = ledger.rivals(op.number).any(was_ahead) || !op.world.is_settled(started_at);
     let has_cause =
-        is_recorded_by_another(&ledger, op, period) || now >= ends_at || (was_contended && now >= waits_until);
+        is_recorded_by_another(&ledger, op, period) || now >= ends_at || (was_contended && now >= wait_deadline);
     op.check(has_cause, "has skipped its period without a cause");
 }
 
@@ -116,8 +121,8 @@ pub(crate) fn check_loop(op: &Operation, period: u64, during: Range<Duration>) {
     );
 }
 
-/// Returns whether another operation has recorded `period`. If that one has not run the job, its own check needs a
-/// cause.
+/// Returns whether another operation has recorded `period`. That excuses `op`. If the other operation has not run the
+/// job either, the check of that operation requires a cause for the skip.
 fn is_recorded_by_another(ledger: &Ledger, op: &Operation, period: u64) -> bool {
     raises(ledger, op, period).any(|raise| raise.operation != Some(op.number))
 }

@@ -11,12 +11,12 @@ use crate::seed::Family;
 const LOCKS: [&str; 3] = ["a", "b", "c"];
 pub(crate) const SEMAPHORE: &str = "sem";
 
-/// How much shorter the work of a crowd is, and its time between two operations.
+/// In a crowd, the work of an operation and the gap between two operations are both shorter by this factor.
 pub(crate) const CROWD_SPEEDUP: u32 = 40;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
-    /// `try_acquire`.
+    /// The operation does not wait: it calls `try_acquire`.
     None,
     For(Duration),
     Unlimited,
@@ -38,25 +38,25 @@ pub(crate) enum Ending {
     Drop,
     Release,
     Finish,
-    /// It returns from the body of `run`.
+    /// The holder returns from the closure that it passed to `run`.
     Run,
 }
 
-/// What happens to the operation's future, once it has been polled `polls` times.
+/// How a task interrupts the future of its operation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Interruption {
-    /// It is dropped after other tasks have had some turns.
+    /// The task polls the future `polls` times, yields to other tasks `yields` times, and then drops the future.
     CancelAfterYields { polls: usize, yields: usize },
-    /// It is not polled for a while, and then dropped or resumed.
+    /// The task polls the future `polls` times, and leaves it unpolled for `time`. It then drops or resumes the future.
     Starve { polls: usize, time: Duration, is_dropped: bool },
-    /// It is dropped at this time after its start.
+    /// The task drops the future if it has not completed within this time.
     Timeout(Duration),
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) kind: Kind,
-    /// One name, unless this is a set.
+    /// The names of the locks. There is exactly one, unless the operation acquires a lock set.
     pub(crate) names: Vec<&'static str>,
     /// The number of permits. Clients of one semaphore may disagree about it.
     pub(crate) permits: usize,
@@ -125,12 +125,12 @@ impl Plan {
         format!("{:?}", self.kind)
     }
 
-    /// Returns the name of the watermark that records the periods of its job.
+    /// Returns the name of the watermark that records the periods of this plan's job.
     pub(crate) fn watermark(&self) -> String {
         format!("{}/job/{}", self.name(), self.job())
     }
 
-    /// Returns whether the task itself may delay the operation.
+    /// Returns whether the task may stop polling the operation for a while, and so delay it without a fault.
     pub(crate) fn is_starved(&self) -> bool {
         matches!(self.interruption, Some(Interruption::Starve { .. }))
     }

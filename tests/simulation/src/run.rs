@@ -1,4 +1,5 @@
-//! One run: faults and workload, then more work without faults, and then the check that nothing remains.
+//! One run, in three phases: a workload with faults, more work without faults, and a check that nothing remains in the
+//! services or clients.
 use std::cell::RefCell;
 use std::panic::{set_hook, take_hook};
 use std::rc::Rc;
@@ -25,7 +26,7 @@ thread_local! {
     static CURRENT: RefCell<Option<Arc<World>>> = const { RefCell::new(None) };
 }
 
-/// Returns the world as the run has left it.
+/// Runs the simulation for `seed`, and returns the final state of the world.
 pub(crate) fn run(seed: Seed, events: Events) -> Arc<World> {
     report_panics();
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
@@ -72,7 +73,8 @@ async fn run_phases(world: Arc<World>) {
     sleep(scenario.settling_time()).await;
     world.log(&[], format_args!("all faults have ended"));
     if scenario.store().is_some() && world.fork_rng().bool() {
-        // Each client then sweeps the unused records, while the next operations use them again.
+        // Skip ahead until each client is due to sweep the unused records. The sweeps then race with the next
+        // operations, which use those records again.
         advance(Duration::from_secs(16 * 60)).await;
     }
     finish(&world, start_tasks(&hosts, OPERATIONS_AFTER_FAULTS)).await;
@@ -82,9 +84,9 @@ async fn run_phases(world: Arc<World>) {
     check_nothing_remains(&hosts);
     drop(hosts);
     sleep(scenario.slack()).await;
-    let tasks = Handle::current().metrics().num_alive_tasks();
-    if tasks > 0 {
-        world.fail(None, format!("{tasks} tasks outlive the clients"));
+    let alive_tasks = Handle::current().metrics().num_alive_tasks();
+    if alive_tasks > 0 {
+        world.fail(None, format!("{alive_tasks} tasks outlive the clients"));
     }
 }
 
@@ -94,7 +96,8 @@ fn start_tasks(hosts: &Rc<Hosts>, operations: usize) -> Vec<JoinHandle<()>> {
     tasks.map(|task| spawn_local(workload::run_task(Rc::clone(hosts), task % scenario.hosts, operations))).collect()
 }
 
-/// Waits for `tasks`, for much longer than they would need even one after another.
+/// Waits for `tasks`, and fails the run if they do not finish. The timeout is much longer than the tasks would need
+/// even if they ran one after another.
 async fn finish(world: &World, tasks: Vec<JoinHandle<()>>) {
     let limit = world.scenario.settling_time() * 10 * tasks.len() as u32;
     if timeout(limit, try_join_all(tasks)).await.is_ok_and(|joined| joined.is_ok()) {

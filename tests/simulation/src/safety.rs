@@ -1,5 +1,7 @@
-//! What must never happen, whatever the faults. Only a lease that was force-released is exempt from these checks. With
-//! a takeover delay, even such a lease must not overlap another.
+//! The safety checks: what must never happen, no matter which faults occur.
+//!
+//! Only a lease that was force-released is exempt from these checks. If the clients have a takeover delay, even a
+//! force-released lease must not overlap another lease.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,7 +43,8 @@ pub(crate) fn check_request(world: &World, service: usize, number: usize, reques
     ledger.claims[number].stored[service].release_sent_at.get_or_insert(world.now());
 }
 
-/// Checks that a client sends the release of claim `number` only after `min_hold`, if it was able to keep the lock.
+/// Checks that a client does not release claim `number` before `min_hold` has elapsed. This applies only if the client
+/// was able to keep the lock for that long.
 fn check_min_hold(world: &World, ledger: &Ledger, number: usize) {
     let record = &ledger.claims[number];
     let Some(lease) = record.lease.as_ref().and_then(|received| received.lease.upgrade()) else { return };
@@ -73,7 +76,8 @@ pub(crate) fn check_watch(world: &World, service: usize, claim: &Claim) {
     let ledger = world.ledger();
     if let Some(number) = ledger.number_of(claim.owner) {
         let record = &ledger.claims[number];
-        // In a migration, a failing acquire releases the old service's lock by itself, before the core knows of that.
+        // In a migration, an acquire that fails rolls back by releasing the lock at the old service. The client's core
+        // does not know of that release yet, so it may still start a watch.
         let is_rollback = world.scenario.is_migration()
             && record.lease.is_none()
             && record.stored[NEW_SERVICE].release_sent_at.is_none();
@@ -92,7 +96,7 @@ pub(crate) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease
     world.log(&[name], format_args!("op {operation}: holds {name} by claim {number}, token {token}"));
     check!(world, name, lease.is_held(), "op {operation} has received a lease that had ended");
     check_mutual_exclusion(world, ledger, number, lease);
-    // With one holder for each slot, this limits the number of permits.
+    // Each slot has only one holder, so checking that the slot is within the limit also bounds the number of permits.
     if plan.kind == Kind::Permit {
         let is_own_slot = |slot| slot < plan.permits && name.ends_with(&format!("/permit/{slot}"));
         check!(world, name, lease.slot().is_some_and(is_own_slot), "{name} is not one of {} permits", plan.permits);
@@ -109,7 +113,8 @@ pub(crate) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease
     number
 }
 
-/// Checks that the new `lease` of claim `number` overlaps no conflicting lease, and has a higher token than each.
+/// Checks that the new `lease` of claim `number` overlaps no conflicting lease, and that its token is higher than that
+/// of every earlier conflicting lease.
 fn check_mutual_exclusion(world: &World, ledger: &Ledger, number: usize, lease: &Lease) {
     let name = lease.name().as_str();
     let token = lease.token();
@@ -157,7 +162,8 @@ fn waits_in_order(plan: &Plan) -> bool {
     plan.kind == Kind::Exclusive && !plan.wait.limit().is_zero()
 }
 
-/// Checks the deadline of a valid lease, whenever it has moved. Returns it in the world's time.
+/// Checks the deadline of a valid lease, and returns that deadline as a time on the world's clock. This is called
+/// whenever the deadline has moved.
 pub(crate) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Duration {
     let name = lease.name().as_str();
     let deadline = world.now() + lease.remaining();
@@ -180,8 +186,8 @@ pub(crate) fn check_deadline(world: &World, number: usize, lease: &Lease) -> Dur
     deadline
 }
 
-/// Checks that a valid lease ends before its grant can, by any server's clock. Mutual exclusion follows from this, so
-/// it runs whenever either of them has changed.
+/// Checks that a valid lease ends before its grant can expire by any server's clock. Mutual exclusion follows from this
+/// property, so the check runs whenever the lease or the grant has changed.
 pub(crate) fn check_within_grant(world: &World, number: usize, record: &ClaimRecord, lease: &Lease) {
     let name = lease.name().as_str();
     let deadline = world.now() + lease.remaining();
@@ -195,7 +201,7 @@ pub(crate) fn check_within_grant(world: &World, number: usize, record: &ClaimRec
     );
 }
 
-/// Records the leases that expire during a pause of this `length`, which is about to begin.
+/// Marks the leases that will expire during a suspend or stall. The pause is about to begin, and lasts for `length`.
 pub(crate) fn record_pause(world: &World, length: Duration) {
     for record in &mut world.ledger().claims {
         let expires = record.held_lease().is_some_and(|lease| lease.remaining() <= length);
@@ -205,7 +211,7 @@ pub(crate) fn record_pause(world: &World, length: Duration) {
     }
 }
 
-/// Checks the result of `close`: it reports each lock that still blocks other clients.
+/// Checks that `close` has reported each of the client's locks that still blocks other clients.
 pub(crate) fn check_closed(world: &World, client: usize, reported: &[LockName]) {
     let now = world.now();
     for (number, record) in world.ledger().claims.iter().enumerate().filter(|(_, record)| record.client == client) {

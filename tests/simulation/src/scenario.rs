@@ -9,7 +9,7 @@ use crate::faults::{Fault, Schedule};
 use crate::load::USUAL_QUEUE;
 use crate::seed::Family;
 
-/// The longest backoff of a client, with time for a few round trips.
+/// The longest backoff of a client, plus time for a few round trips.
 const LONGEST_BACKOFF: Duration = Duration::from_millis(2100);
 
 // The indexes of the two services of a migration.
@@ -44,9 +44,9 @@ impl Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Queue {
     None,
-    /// FIFO, and each entry and grant has a `Place`.
+    /// A FIFO queue. The service returns a `Place` for each queue entry and each grant.
     ByPlace,
-    /// FIFO, without places.
+    /// A FIFO queue. The service returns no `Place`, and identifies a claim by its owner ID.
     ByOwner,
 }
 
@@ -58,7 +58,7 @@ pub(crate) struct Behavior {
     pub(crate) ttl_per: TtlPer,
     pub(crate) halves_ttl: bool,
     pub(crate) extension_may_block: bool,
-    /// Set if it is a store for lock-record.
+    /// The store's properties, if the service is a store for lock-record.
     pub(crate) store: Option<Properties>,
 }
 
@@ -68,16 +68,16 @@ pub(crate) struct Scenario {
     /// The shortest TTL. The durations of the workload and of the faults are proportional to it.
     pub(crate) ttl: Duration,
     pub(crate) op_timeout: Duration,
-    /// The shortest time that a message takes, for each host and for a migration's operator.
+    /// The shortest time that a message takes from each host. The last entry is for the operator of a migration.
     pub(crate) distances: Vec<Duration>,
     /// How much longer a message can take without a fault.
     pub(crate) jitter: Duration,
-    /// A service handles one request at a time, so this limits its capacity.
+    /// How long a service takes for one request. It handles one request at a time, so this limits its capacity.
     pub(crate) time_per_request: Duration,
     pub(crate) order_interval: Option<Duration>,
     /// The takeover delay of each host. Empty if the clients have none.
     pub(crate) takeover_delays: Vec<Duration>,
-    /// Two services mean a migration.
+    /// The behavior of each service. If there are two, the run migrates from one to the other.
     pub(crate) services: Vec<Behavior>,
     pub(crate) hosts: usize,
     pub(crate) tasks_per_host: usize,
@@ -89,14 +89,15 @@ pub(crate) struct Scenario {
 }
 
 impl Scenario {
-    /// Returns the longest time that a message takes without a fault. If it is zero, such a call does not yield.
+    /// Returns the longest time that a message takes without a fault. If this is zero, a call without a fault completes
+    /// without yielding to other tasks.
     pub(crate) fn latency(&self) -> Duration {
         let farthest = self.distances.iter().max().copied().unwrap_or_default();
         farthest + self.jitter + self.time_per_request * USUAL_QUEUE
     }
 
-    /// Returns how long a call takes without a fault. On a store that is four round trips: the read and the write of an
-    /// earlier batch, and then its own.
+    /// Returns how long a call takes without a fault. On a store, a call takes four round trips: it waits for the read
+    /// and the write of an earlier batch, and then makes its own read and write.
     pub(crate) fn call_time(&self) -> Duration {
         let messages = if self.store().is_some() { 8 } else { 2 };
         self.latency() * messages
@@ -129,22 +130,25 @@ impl Scenario {
         (self.ttl + self.clock_margin()) * 4
     }
 
-    /// Returns how long a few calls take without a fault. In a migration, an acquire has four round trips.
+    /// Returns the tolerance for time limits: how long a few calls take without a fault. It has to cover an acquire in
+    /// a migration, which takes four round trips.
     pub(crate) fn slack(&self) -> Duration {
         self.call_time() * 12 + Duration::from_millis(5)
     }
 
-    /// Returns how long after a fault a client has timed out its calls and retried them.
+    /// Returns how long a client needs after a fault to time out its calls and retry them.
     pub(crate) fn recovery_time(&self) -> Duration {
         self.op_timeout + LONGEST_BACKOFF
     }
 
-    /// Returns how long after a fault everything that it has left in a service has expired too.
+    /// Returns how long it takes after a fault until the clients have recovered, and everything that the fault has left
+    /// in a service has expired.
     pub(crate) fn settling_time(&self) -> Duration {
         self.recovery_time() + self.longest_ttl() + self.takeover_time()
     }
 
-    /// Returns how long a takeover can last without a fault. A cancelled one holds the lock for that time too.
+    /// Returns how long a takeover can last without a fault. A takeover that is cancelled also holds the lock for this
+    /// long.
     pub(crate) fn takeover_time(&self) -> Duration {
         self.takeover_delays.iter().max().map_or(Duration::ZERO, |delay| *delay * 101 / 100 + self.slack())
     }

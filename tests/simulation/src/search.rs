@@ -10,14 +10,21 @@ use crate::trace::Events;
 
 pub(crate) const SEED_VARIABLE: &str = "LOCK_SIMULATION_SEED";
 
-/// A run takes milliseconds. One that takes this long has a task that never lets the paused clock advance.
+/// The time after which a run counts as hung. A run normally takes milliseconds, so a run that takes this long has a
+/// task that never lets the paused clock advance.
 const HANG_LIMIT: Duration = Duration::from_secs(60);
+
+enum Outcome {
+    Passed,
+    Failed,
+}
 
 /// Panics at the first of `seeds` that has a violation.
 pub(crate) fn search(seeds: impl IntoIterator<Item = Seed>) {
     let seeds = Vec::from_iter(seeds);
     let threads = thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    // The threads get the seeds in turn, so their results can be read in the order of the seeds.
+    // The seeds are assigned to the threads round-robin, so reading the channels round-robin yields the results in the
+    // order of the seeds.
     let mut results = Vec::new();
     for index in 0..threads {
         let share = seeds.iter().copied().skip(index).step_by(threads).collect();
@@ -26,8 +33,8 @@ pub(crate) fn search(seeds: impl IntoIterator<Item = Seed>) {
 
     for (index, seed) in seeds.iter().enumerate() {
         let report = match results[index % threads].recv_timeout(HANG_LIMIT) {
-            Ok(true) => continue,
-            Ok(false) => explain(*seed),
+            Ok(Outcome::Passed) => continue,
+            Ok(Outcome::Failed) => explain(*seed),
             Err(_) => "the run does not end".to_owned(),
         };
         panic!(
@@ -39,13 +46,14 @@ pub(crate) fn search(seeds: impl IntoIterator<Item = Seed>) {
     }
 }
 
-/// Returns a channel that reports for each seed whether it has passed.
-fn run_on_new_thread(seeds: Vec<Seed>) -> mpsc::Receiver<bool> {
+/// Runs `seeds` in order on a new thread. Returns a channel that receives the outcome of each.
+fn run_on_new_thread(seeds: Vec<Seed>) -> mpsc::Receiver<Outcome> {
     let (sender, results) = mpsc::channel();
     thread::spawn(move || {
         for seed in seeds {
             let has_passed = run(seed, Events::Discarded).trace().violation.is_none();
-            if sender.send(has_passed).is_err() {
+            let outcome = if has_passed { Outcome::Passed } else { Outcome::Failed };
+            if sender.send(outcome).is_err() {
                 return;
             }
         }
@@ -53,7 +61,7 @@ fn run_on_new_thread(seeds: Vec<Seed>) -> mpsc::Receiver<bool> {
     results
 }
 
-/// Repeats a failed run, this time with its events.
+/// Repeats a failed run, this time recording its events, and returns a report of the failure.
 fn explain(seed: Seed) -> String {
     let world = run(seed, Events::Recorded);
     let trace = world.trace();

@@ -4,7 +4,8 @@ use std::str::FromStr;
 
 use fastrand::Rng;
 
-/// A kind of scenario. A change to one family leaves the runs of the others, and so their kept seeds, unchanged.
+/// A kind of scenario. Changing one family does not change the runs of the other families, so their entries in
+/// `KEPT_SEEDS` remain valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Family {
     /// All hosts are close to a lock service.
@@ -13,13 +14,13 @@ pub(crate) enum Family {
     Far,
     /// Like `Far`, on lock-record.
     Record,
-    /// Many short holds of one record, beside a distant host.
+    /// A crowd of tasks holds one lock of lock-record many times, each time briefly. A distant host competes with them.
     Crowd,
-    /// Orders arrive at a steady rate, near the service's capacity and through an outage.
+    /// Orders arrive at a steady rate that is near the service's capacity. They keep arriving during an outage.
     Busy,
     /// Like `Far` or `Record`, with a takeover delay and a service that often drops grants.
     Takeover,
-    /// One takeover follows another, each just after the requests of a partitioned host have arrived.
+    /// One takeover follows another. Each begins just after the delayed requests of a partitioned host have arrived.
     Chain,
 }
 
@@ -43,7 +44,7 @@ impl Seed {
         Self { family, number }
     }
 
-    /// Returns the seed with this number in a search. Families with long runs get few numbers.
+    /// Returns the seed that a search uses for `number`. Families whose runs take long are chosen less often.
     pub(crate) fn nth(number: u64) -> Self {
         let family = if number % 150 == 149 {
             Family::Busy

@@ -3,16 +3,17 @@
 //!
 //! | modules | job |
 //! | --- | --- |
-//! | `search`, `run` | many seeds, and the phases of one |
+//! | `search`, `run` | running many seeds, and the phases of one run |
 //! | `seed`, `families`, `scenario`, `faults`, `plan`, `random` | a seed's services, faults and operations |
 //! | `host`, `host_faults`, `migration` | the hosts, and what happens to them |
 //! | `workload`, `api_calls`, `jobs`, `orders`, `operation` | everything above the client |
-//! | `observed_backend`, `services` | everything below it |
+//! | `observed_backend`, `services` | everything below the client |
 //! | `safety`, `liveness`, `period_checks` | the checks |
-//! | `world`, `ledger`, `load`, `trace` | the shared state of a run, what is true in it, and its events |
+//! | `world`, `ledger`, `load`, `trace` | the shared state of a run, its ground truth, and its events |
 //!
-//! A run is repeatable only if the core's order of events is. So the core uses only `biased` `select!`s, never acts in
-//! the order of a hash map or of owner IDs, and avoids tokio's `watch`, which wakes its receivers in random order.
+//! A run is repeatable only if lock-core handles events in a repeatable order. For that reason, lock-core uses only
+//! `biased` `select!`s, and never acts in the order of a hash map or of owner IDs. It also avoids tokio's `watch`
+//! channel, which wakes its receivers in random order.
 #![cfg(test)]
 
 mod api_calls;
@@ -50,7 +51,8 @@ use self::seed::Family::{Crowd, Far, Near, Record, Takeover};
 use self::seed::Seed;
 use self::trace::Events;
 
-/// Each of these seeds finds a rare fault. `scripts/test-mutants` checks that it still does if the fault is restored.
+/// Each of these seeds has found a rare bug, which its comment describes. `scripts/test-mutants` reintroduces each bug,
+/// and checks that the seed still finds it.
 const KEPT_SEEDS: &[Seed] = &[
     Seed::new(Near, 169),                       // no release after a panic
     Seed::new(Near, 2736),                      // a timeout is reported as an outage

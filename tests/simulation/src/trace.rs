@@ -8,7 +8,7 @@ const EXCERPT_LINES: usize = 30;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Violation {
     pub(crate) at: Duration,
-    /// The lock that it concerns, if any.
+    /// The lock that the violation concerns, if any.
     pub(crate) lock: Option<String>,
     pub(crate) message: String,
 }
@@ -16,7 +16,7 @@ pub(crate) struct Violation {
 #[derive(Debug)]
 struct Event {
     at: Duration,
-    /// The locks that it concerns. An event without one concerns all.
+    /// The locks that the event concerns. If this is empty, the event concerns all locks.
     locks: Vec<String>,
     text: String,
 }
@@ -62,7 +62,7 @@ impl Trace {
     }
 }
 
-/// Returns the semaphore's name for its gate and slots, and otherwise the lock's own.
+/// Returns the semaphore's name if `lock` is the gate or a slot of a semaphore. Returns any other lock name unchanged.
 fn base_name(lock: &str) -> &str {
     lock.split_once('/').map_or(lock, |(base_name, _)| base_name)
 }

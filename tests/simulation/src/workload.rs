@@ -31,7 +31,8 @@ pub(crate) async fn run_task(hosts: Rc<Hosts>, host: usize, count: usize) {
     }
 }
 
-/// Returns `None` if the future is to be dropped.
+/// Awaits `future`, subject to `interruption`. Returns `None` if the interruption cancels the future, which the caller
+/// then drops.
 async fn interrupt<F: Future>(interruption: Option<Interruption>, mut future: Pin<&mut F>) -> Option<F::Output> {
     match interruption {
         None => Some(future.await),

@@ -19,7 +19,7 @@ use crate::trace::{Events, Trace, Violation};
 /// Everything runs on one thread. The mutexes exist because a backend has to be `Sync`.
 pub(crate) struct World {
     pub(crate) scenario: Scenario,
-    /// The services' clock. Those of the hosts run at the same rate, with an offset.
+    /// The services' clock. The hosts' clocks run at the same rate, but each has an offset.
     pub(crate) clock: Clock,
     rng: Mutex<Rng>,
     ledger: Mutex<Ledger>,
@@ -98,18 +98,21 @@ impl World {
         self.scenario.faults.last_pause(since, self.now()).is_some()
     }
 
-    /// Returns whether a fault has affected `host` since `since`, or so shortly before that it may not have recovered.
+    /// Returns whether a fault has affected `host` after the time `since`. A fault shortly before that time also
+    /// counts, because the host may not have recovered from it yet.
     pub(crate) fn has_host_faults_since(&self, host: usize, since: Duration) -> bool {
         let from = since.saturating_sub(self.scenario.recovery_time());
         self.scenario.faults.between(from, self.now()).any(|episode| episode.affects(host))
     }
 
-    /// Returns whether neither a fault nor another client has delayed `host` since `since`.
+    /// Returns whether `host` has been free of faults, and of delays caused by other clients, from the time `since`
+    /// until now.
     pub(crate) fn is_healthy(&self, host: usize, since: Duration) -> bool {
         !self.has_host_faults_since(host, since) && !self.load().has_delayed(host, since)
     }
 
-    /// Returns whether no fault of any host has had a consequence since `since`.
+    /// Returns whether all hosts have been healthy from the time `since` until now, and the effects of all earlier
+    /// faults had ended by `since`.
     pub(crate) fn is_settled(&self, since: Duration) -> bool {
         let from = since.saturating_sub(self.scenario.settling_time());
         !self.has_faults_since(from) && (0..self.scenario.hosts).all(|host| self.is_healthy(host, since))

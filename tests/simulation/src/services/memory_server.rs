@@ -1,4 +1,5 @@
-//! A lock service: the memory backend with the scenario's behavior, which records in the ledger what it stores.
+//! A lock service that wraps the memory backend. It behaves as the scenario specifies, and records in the ledger what
+//! it stores.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -116,7 +117,8 @@ impl MemoryServer {
         if self.behavior.queue == Queue::ByPlace { Some(Place::new(text)) } else { None }
     }
 
-    /// In a session, a request for one claim renews all grants of its client. So a grant that the client forgets stays.
+    /// Renews all grants of the client that made claim `number`, if the service has one TTL per session. On such a
+    /// service, any request renews the whole session, so a grant that the client has forgotten does not expire.
     fn renew_session(&self, ledger: &mut Ledger, number: usize) {
         if self.behavior.ttl_per != TtlPer::Session {
             return;

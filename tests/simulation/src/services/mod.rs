@@ -43,7 +43,7 @@ impl Service {
         }
     }
 
-    /// Returns the locks that are held, in order.
+    /// Returns the names of the locks that are held, in sorted order.
     pub(crate) fn held(&self) -> Vec<LockName> {
         match self {
             Self::Memory(server) => server.held(),

@@ -26,15 +26,17 @@ pub(crate) struct Network {
 pub(crate) struct Fate {
     pub(crate) fault: Option<Fault>,
     delay: Duration,
-    /// Selects between two variants of the fault.
+    /// A coin toss, which selects between the two variants that some faults have.
     coin: bool,
 }
 
 /// When the second copy of a duplicated request reaches the service.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Duplicates {
+    /// The copy arrives before the client receives the response.
     BeforeResponse,
-    /// The contract does not allow this for an acquire, since the client would not know that it needs a tombstone.
+    /// The copy arrives after the client has received the response. The backend contract does not allow this for an
+    /// acquire: the client would not know that its release has to leave a tombstone, which makes the copy harmless.
     AfterResponse,
 }
 
@@ -73,7 +75,8 @@ impl Network {
         active.any(|episode| episode.fault == fault && chance(&mut lock(&self.rng), episode.percent))
     }
 
-    /// Makes a call. `handle` runs at the service, even if the call was dropped.
+    /// Makes a call. `handle` runs when the request reaches the service, even if the caller has dropped the call by
+    /// then.
     pub(crate) async fn call<T: Send + 'static>(
         self: &Arc<Self>,
         fate: Fate,
@@ -140,7 +143,8 @@ impl Network {
         }
     }
 
-    /// Sends a subscription to the service. Returns `false` if it ends without a change.
+    /// Sends a subscription to the service. Returns `true` once it has arrived. Returns `false` to simulate a spurious
+    /// notification, in which case the watch should end although nothing has changed.
     pub(crate) async fn subscribe(&self) -> bool {
         let breaks = |fault| matches!(fault, Fault::LostRequest | Fault::Refusal | Fault::Panic);
         match self.draw(|fault| breaks(fault) || fault == Fault::SpuriousNotification).fault {
@@ -157,7 +161,7 @@ impl Network {
         true
     }
 
-    /// Delivers a notification.
+    /// Waits until a notification has reached the client. Never completes if the notification is lost.
     pub(crate) async fn notify(&self) {
         match self.draw(|fault| matches!(fault, Fault::LostNotification | Fault::LostResponse | Fault::Delay)) {
             Fate { fault: None | Some(Fault::Delay), delay, .. } => self.transmit(delay).await,
@@ -190,7 +194,7 @@ impl Network {
     }
 }
 
-/// Unwinds without the panic hook, which reports all other panics as violations.
+/// Unwinds without calling the panic hook. The hook would report the injected panic as a violation.
 fn inject_panic() -> ! {
     resume_unwind(Box::new("injected panic"))
 }

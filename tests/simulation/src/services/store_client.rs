@@ -13,7 +13,8 @@ use super::network::{Duplicates, Network};
 use super::store_server::{Forced, StoreServer};
 
 tokio::task_local! {
-    /// The argument of the current call of `force_release`. Its write looks like any other.
+    /// The `only` argument of the `force_release` call that the current task is making. The store needs it to recognize
+    /// a force-release, whose write looks like any other write.
     pub(crate) static FORCE_RELEASE: Option<FencingToken>;
 }
 
@@ -73,7 +74,7 @@ impl Store for StoreClient {
     async fn write(&self, key: &Key, previous: Option<&u64>, record: &Record) -> Result<Option<Stored<u64>>> {
         let Network { world, host, .. } = &*self.network;
         let name = key.name.as_str();
-        let forced = match FORCE_RELEASE.try_with(|only| *only) {
+        let forced = match FORCE_RELEASE.try_with(|only_token| *only_token) {
             Ok(Some(token)) => Forced::Token(token),
             Ok(None) => Forced::All,
             Err(_not_in_force_release) => Forced::None,
@@ -127,7 +128,7 @@ impl Store for StoreClient {
     }
 
     fn can_skip_read(&self) -> bool {
-        // Half of the hosts do, so that each run covers both behaviors.
+        // Half of the hosts skip the read, so that each run covers both behaviors.
         self.network.host.is_multiple_of(2)
     }
 

@@ -1,6 +1,7 @@
 //! A store for lock-record, with all the weaknesses that its contract allows.
 //!
-//! Each request reaches one of three servers. They share the records, and their clocks span the whole `clock_skew`.
+//! Each request reaches one of three servers, which share the records. The fastest server's clock is ahead of the
+//! slowest server's by the full `clock_skew`.
 use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -16,10 +17,10 @@ use crate::random::up_to;
 use crate::safety;
 use crate::world::{World, check};
 
-/// How much further the time can be behind in the response for a missing record.
+/// The response for a missing record can report a time that is behind the server's clock by up to this much.
 const MISSING_RECORD_LAG: Duration = Duration::from_secs(5);
 
-/// The grants that a write may end although their holders rely on them.
+/// The grants that a write force-releases. The write may end these grants even though their holders still rely on them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Forced {
     None,
@@ -121,8 +122,8 @@ impl StoreServer {
             && !record.waiters().any(|(_, deadline)| self.is_live(deadline))
     }
 
-    /// Deletes the record, as an administrator might. If tokens come from the clock, they depend on the record, so only
-    /// its holders are removed.
+    /// Deletes the record, as an administrator might. If fencing tokens come from the clock, the next token depends on
+    /// the record. In that case, the record is kept and only its holders are removed.
     pub(super) fn lose_grants(&self, name: &LockName) {
         let mut record = self.record(name);
         record.holders.clear();
@@ -159,7 +160,7 @@ impl StoreServer {
         ServerTime::from_micros(micros - micros % self.properties.clock_step.as_micros() as u64)
     }
 
-    /// Returns when the fastest clock reaches `deadline`.
+    /// Returns the world's time at which the fastest server clock reaches `deadline`.
     fn earliest(&self, deadline: ServerTime) -> Duration {
         deadline.since(self.epoch + self.properties.clock_skew)
     }
