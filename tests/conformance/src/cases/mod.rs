@@ -34,7 +34,8 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         client::limits::CASES,
         client::outage::CASES,
         client::in_doubt::CASES,
-        // A restart waits for all running cases to end, so the cases that need one are adjacent.
+        // A restart waits for all running cases to end. The next two groups both restart the service, so they are
+        // adjacent, which keeps that waiting short.
         periodic::watermarks::CASES,
         client::restart::CASES,
         client::contention::CASES,
@@ -72,10 +73,10 @@ mod tests {
 
     #[test]
     fn every_number_of_the_contract_has_three_cases_that_any_backend_runs() {
-        let minimal = Capabilities::new(Scope::Process, "nothing");
+        let capabilities = Capabilities::new(Scope::Process, "nothing");
         let service = Service::new(MemoryBackend::new);
         let minimal = Environment {
-            capabilities: &minimal,
+            capabilities: &capabilities,
             service: &service,
             has_processes: false,
             has_paused_time: true,

@@ -55,7 +55,8 @@ async fn the_lock_of_a_process_that_ends_without_a_release_comes_free_in_time(t:
     ensure_lock_expires(t, died_at, Some(token)).await;
 }
 
-/// Checks that a dead process's lock is granted at the first attempt after the short TTL, with a higher token.
+/// Checks that the lock of a dead process is granted at the first attempt after its TTL, with a token above `last`.
+/// Returns the new token.
 async fn ensure_lock_expires(t: &Trial, died_at: BootTime, last: Option<FencingToken>) -> FencingToken {
     let mut next = t.contender();
     let token = acquire_after_expiry(t, died_at, &mut next).await;
@@ -64,9 +65,10 @@ async fn ensure_lock_expires(t: &Trial, died_at: BootTime, last: Option<FencingT
     token
 }
 
-/// Waits until every claim of a process with the short TTL must have expired, and acquires the lock in one attempt.
+/// Waits until every claim of a process that died at `died_at` must have expired, and then acquires the lock in one
+/// attempt. The process must have used the short TTL, `t.ttl()`.
 async fn acquire_after_expiry(t: &Trial, died_at: BootTime, next: &mut Contender) -> FencingToken {
-    // The service may handle the process's last request after its death.
+    // The process's last request may still be in flight when the process dies, so allow for this much delay.
     let max_delay = t.ttl() / 2;
     t.clock().sleep_until(t.expired_by(died_at, t.ttl()) + max_delay).await;
     let attempt = next.tries_to_acquire().await;
@@ -159,7 +161,7 @@ async fn killed_waiters_do_not_hold_up_the_living(t: &Trial) {
     acquire_after_expiry(t, died_at, &mut live_waiter).await;
 }
 
-/// Field case A40, with waiters that are all alive.
+/// Field case A40, without its dead waiters: live waiters are served in the order in which they queued.
 async fn waiters_of_several_processes_are_served_in_order(t: &Trial) {
     let holder = t.lock().acquires().await;
     let mut waiters: Vec<_> = (0..5).map(|_| t.process()).collect();

@@ -29,7 +29,7 @@ cases! { "stress":
     the_history_of_paused_and_killed_readers_is_sound since 4 needs Processes Shared,
 }
 
-/// The relevant threads are scheduled at least this often at a time scale of 1.
+/// The longest time that a thread of a client or of the service is assumed to wait for the CPU, at a time scale of 1.
 const MAX_SCHEDULING_DELAY: Duration = Duration::from_secs(3);
 
 /// The kinds of claims that a workload makes.
@@ -52,7 +52,8 @@ async fn the_history_of_readers_and_writers_is_sound(t: &Trial) {
 
 async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, claims: Claims) {
     const ROUNDS: usize = 12;
-    // On paused time the clients run on this thread, so this makes the whole run repeatable.
+    // Seed this thread's random generator. When time is paused, the clients run on this thread too, so the whole run is
+    // repeatable.
     let _seeded = seed.seed_thread();
     let recorder = Recorder::new(t.clock().clone());
     let names = ["/a", "/b", "/c", "/d"].map(|suffix| t.name_with(suffix)).to_vec();
@@ -66,6 +67,7 @@ async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, claims: Claims) {
     };
     let prober = t.start_prober(&names);
     let clients: Vec<_> = (0..4).map(|_| t.client()).collect();
+    // The last argument is a signal to end the workload early, which this case never sends.
     let failures = workload.run(&clients, &recorder, &watch::Sender::new(false).subscribe()).await;
     for client in &clients {
         let left = client.close(t.wait_limit()).await;
@@ -73,9 +75,10 @@ async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, claims: Claims) {
     }
     recorder.becomes(Became::Closed);
     let grants = check_history(t, recorder.lines(), prober.finish(t).await, workload.ttl, seed);
-    // Check the tasks' failures after the history, since they may be mere consequences of a violation in it.
+    // Check the tasks' failures after the history, since a failure may be only the consequence of a violation that the
+    // history shows.
     let failures = failures.into_iter().map(|failure| AttemptFailure::from(failure.into_panic()));
-    // A retryable failure must not hide one that is final.
+    // Prefer a final failure, so that a retryable one cannot hide it. `false` sorts before `true`.
     if let Some(failure) = failures.min_by_key(|failure| failure.is_retryable) {
         std::panic::resume_unwind(Box::new(failure));
     }
@@ -92,7 +95,8 @@ async fn the_history_of_processes_that_are_stopped_and_killed_is_sound(t: &Trial
     run_processes(t, seed, PROCESSES, FAULTS, Claims::Exclusive).await;
 }
 
-/// The same with readers and writers, at half the size. The process that is paused or killed is always a reader.
+/// Four processes with readers and writers contend for three locks, while holders are repeatedly paused or killed. The
+/// paused or killed holder is always a reader.
 async fn the_history_of_paused_and_killed_readers_is_sound(t: &Trial) {
     let seed = Seed::from_environment("stress::the_history_of_paused_and_killed_readers_is_sound");
     run_processes(t, seed, PROCESSES / 2, FAULTS / 2, Claims::Mixed).await;
@@ -129,7 +133,7 @@ async fn run_processes(t: &Trial, seed: Seed, processes: usize, faults: usize, c
 
 const PROCESSES: usize = 8;
 
-/// About half of the faults last for roughly one TTL.
+/// How many times a run pauses or kills a holder. About half of these faults are pauses, which last one TTL on average.
 const FAULTS: usize = 12;
 
 /// The number of history lines that a failure shows: enough for the last action of each task.
@@ -162,7 +166,7 @@ impl<'a> ProcessPool<'a> {
         self.started += 1;
         let number = self.started;
         let sender = self.sender.clone();
-        // The receiver lives as long as the processes.
+        // The send cannot fail, because the receiver lives as long as the processes.
         let mut process = self.t.recorded_process(move |line| _ = sender.send(line));
         let workload = StressWorkload { first_task: number as usize * self.workload.tasks, ..self.workload.clone() };
         let request = process.send("run workload", Command::RunStress { process: number, workload });
@@ -177,11 +181,12 @@ impl<'a> ProcessPool<'a> {
         let Ok(holder) = timeout(t.wait_limit(), self.next_holder()).await else { self.fail_without_grant() };
         let is_holder = |worker: &Worker| worker.number == holder;
         let Some(index) = self.processes.iter().position(is_holder) else { return };
-        if rng.bool() {
+        let should_kill = rng.bool();
+        if should_kill {
             let mut dead = self.processes.swap_remove(index);
             self.lines.push(ProcessEvent::new(t.clock().now(), dead.number, Became::Stopped).into());
-            let at = dead.process.kill();
-            self.lines.push(ProcessEvent::new(at, dead.number, Became::Dead).into());
+            let died_at = dead.process.kill();
+            self.lines.push(ProcessEvent::new(died_at, dead.number, Became::Dead).into());
             self.start_process();
             return;
         }
@@ -211,7 +216,8 @@ impl<'a> ProcessPool<'a> {
         }
     }
 
-    /// Returns whether `event` is a grant, and a reader's if the workload has readers.
+    /// Returns whether `event` is a grant whose holder should be paused or killed. If the workload has readers, only a
+    /// grant to a reader qualifies. Otherwise every grant does.
     fn is_victim(&self, event: &Event) -> bool {
         if !matches!(event.what, What::Granted { .. }) {
             return false;
@@ -247,8 +253,8 @@ impl<'a> ProcessPool<'a> {
                 Response::StressEnded { failure } => failures.extend(failure),
                 other => worker.request.fail(at, "its workload to finish", &other),
             }
-            let at = worker.process.exit().await;
-            self.lines.push(ProcessEvent::new(at, worker.number, Became::Dead).into());
+            let exited_at = worker.process.exit().await;
+            self.lines.push(ProcessEvent::new(exited_at, worker.number, Became::Dead).into());
         }
         while let Ok(line) = self.receiver.try_recv() {
             self.lines.push(line);
@@ -285,6 +291,7 @@ fn check_history(t: &Trial, lines: Vec<Line>, probed: ProbeResults, ttl: Duratio
 
 /// Returns how long a grant of `ttl` may remain visible, on a machine that stalled for up to `lag`.
 fn limits(t: &Trial, ttl: Duration, lag: Duration) -> Limits {
+    // `expired_by` returns a point in time. Counting from time zero turns it into a duration.
     let lives = t.expired_by(BootTime::from_boot(Duration::ZERO), ttl).since_boot();
     let delay = if t.version() < 8 { MAX_SCHEDULING_DELAY } else { t.time_scale().limit(MAX_SCHEDULING_DELAY) };
     Limits { lives, late: delay + lag * 4 }

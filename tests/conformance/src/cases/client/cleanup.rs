@@ -1,4 +1,4 @@
-//! An acquisition leaves no state behind, however it ends.
+//! No matter how an acquisition ends, it leaves no state behind.
 use std::time::Duration;
 
 use lock_core::ErrorKind;
@@ -23,7 +23,8 @@ cases! { "client_clean_up":
     dropping_the_client_gives_back_what_is_held,
 }
 
-/// Field case A1: an acquire of a free lock is cancelled at each await point. It returns a guard or leaves no state.
+/// Field case A1: an acquire of a free lock is cancelled at each await point in turn. Each time, the acquire either
+/// returns a guard or leaves no state behind.
 async fn an_acquire_dropped_at_any_point_leaves_nothing(t: &Trial) {
     let (client, next) = (t.client(), t.client());
     for polls in 1.. {
@@ -39,7 +40,8 @@ async fn an_acquire_dropped_at_any_point_leaves_nothing(t: &Trial) {
     }
 }
 
-/// Field case A1, with a holder that releases at a random moment around the drop.
+/// Field case A1: a waiting acquire is cancelled, and the holder releases the lock at a random moment just before or
+/// after that.
 async fn a_waiting_acquire_dropped_while_the_lock_is_released_leaves_nothing(t: &Trial) {
     let (holder, cancelled, next) = (t.lock(), t.lock(), t.lock());
     for _ in 0..30 {
@@ -65,7 +67,7 @@ async fn a_release_given_up_still_happens(t: &Trial) {
     for polls in 1..4 {
         for is_repeated in [true, false] {
             let guard = lock.acquires().await;
-            drop(cancel_after_polls(polls, guard.release()).await);
+            let _ = cancel_after_polls(polls, guard.release()).await;
             ensure!(!guard.is_held(), "{guard:?} is still held after a release that was cancelled after {polls} polls");
             if is_repeated {
                 guard.release().await.succeeds();
@@ -89,7 +91,8 @@ async fn a_release_can_be_repeated(t: &Trial) {
     ensure!(successor.is_held(), "the previous holder's releases made the successor lose the lock: {successor:?}");
 }
 
-/// Field case A24: the same client has acquired the lock again by then, and that acquisition has another owner.
+/// Field case A24: an expired guard is released after its client has acquired the same lock again. The new acquisition
+/// has a different owner, so the late release does not affect it.
 async fn a_late_release_leaves_the_next_task_of_the_client_alone(t: &Trial) {
     let lock = t.lock();
     let late = lock.clone().ttl(t.ttl()).auto_extend(false).acquires().await;
@@ -101,7 +104,7 @@ async fn a_late_release_leaves_the_next_task_of_the_client_alone(t: &Trial) {
     next.releases().await;
 }
 
-/// Field case A38.
+/// Field case A38: dropping a guard on a thread without a runtime does not panic, and releases the lock.
 async fn a_guard_can_be_dropped_outside_any_runtime(t: &Trial) {
     let guard = t.lock().acquires().await;
     let dropped = std::thread::spawn(move || drop(guard)).join();
@@ -164,7 +167,7 @@ async fn closing_ends_what_waits(t: &Trial) {
     t.join_all([other_waiter]).await.remove(0).releases().await;
 }
 
-/// A guard outlives its client's handle, and dropping both releases the lock.
+/// A guard stays held after its client is dropped. Dropping the guard as well releases the lock.
 async fn dropping_the_client_gives_back_what_is_held(t: &Trial) {
     let client = t.unmanaged_client();
     let guard = t.lock_of(&client).acquires().await;

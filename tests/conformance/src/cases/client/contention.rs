@@ -21,8 +21,8 @@ cases! { "client_crowd":
     many_guards_dropped_at_once_free_their_locks,
 }
 
-/// Field case A24: each acquisition has its own owner, regardless of the `Lock` clone, task or thread. Each guard is
-/// released by a different task than the one that acquired it.
+/// Field case A24: each acquisition has its own owner, no matter which `Lock` clone, task or thread makes it. In this
+/// case, one task acquires each guard and a different task releases it.
 async fn tasks_that_share_a_lock_exclude_each_other(t: &Trial) {
     let lock = t.lock().wait(t.wait_limit() * 4);
     let counter = Arc::new(AtomicU32::new(0));
@@ -56,9 +56,9 @@ async fn waiters_do_not_starve_the_holder(t: &Trial) {
     let (client, other_client) = (t.client(), t.client());
     let held = acquire_many(t, &other_client, t.capped_count(200)).await;
     let holder = t.lock_of(&client).ttl(t.double_ttl()).acquires().await;
-    let others = held.iter().map(|guard| client.lock(guard.name().as_str()).ttl(t.long_ttl()));
-    let same = std::iter::repeat_n(t.lock_of(&client), held.len());
-    let waiting = others.chain(same).map(|lock: Lock| {
+    let other_locks = held.iter().map(|guard| client.lock(guard.name().as_str()).ttl(t.long_ttl()));
+    let same_lock = std::iter::repeat_n(t.lock_of(&client), held.len());
+    let waiting = other_locks.chain(same_lock).map(|lock: Lock| {
         let lock = lock.wait(t.wait_limit() * 4);
         tokio::spawn(async move { drop(lock.acquires().await) })
     });
@@ -79,7 +79,7 @@ async fn a_hundred_locks_are_all_extended(t: &Trial) {
     ensure_all_are_extended(t, &client, || {}).await;
 }
 
-/// Field case A39.
+/// Field case A39: the extension of one lock must not wait for the others, even if every response is delayed.
 async fn a_hundred_locks_are_all_extended_over_a_slow_network(t: &Trial) {
     let (client, link) = t.client_over_link();
     ensure_all_are_extended(t, &client, || link.set(Network::Slow(t.op_timeout() / 40))).await;

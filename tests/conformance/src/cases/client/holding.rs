@@ -65,7 +65,7 @@ async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
             bail!("two concurrent holders: {guard:?} and {rival_guard:?}")
         }
         Ok(_) => {}
-        // The grant that this case saw expired before its response reached the application.
+        // `wait_until_held` saw a grant, but that grant expired before its response reached the application.
         Err(error) if rival_guard.is_some() && may_have_expired => too_slow(error),
         Err(error) => bail!("the application was not granted the lock: {error}"),
     }
@@ -77,7 +77,8 @@ fn block_for(time: Duration) {
     std::thread::sleep(time);
 }
 
-/// The holder is notified at its deadline: not earlier, and not after another client can be granted the lock.
+/// The holder is notified of the loss at its deadline. The notification must not come earlier, and the lease must not
+/// still count as held once another client is granted the lock.
 async fn a_lock_that_is_not_extended_is_lost_in_time(t: &Trial) {
     let guard = t.lock().ttl(t.ttl()).auto_extend(false).acquires().await;
     let rival = t.lock();
@@ -98,14 +99,15 @@ async fn a_lock_that_is_not_extended_is_lost_in_time(t: &Trial) {
     ensure!(successor.is_held(), "a late release made the successor lose the lock: {successor:?}");
 }
 
-/// Field cases A5 and A35: the holder detects a force-release by a notification, or else by its next extension.
+/// Field cases A5 and A35: the holder detects a force-release, either through a notification or at its next extension.
 async fn a_holder_learns_that_its_lock_was_taken_away(t: &Trial) {
     let guard = t.lock().ttl(t.steady_ttl()).acquires().await;
     let operator = t.lock();
     ensure!(guard.is_held(), "{guard:?} is not held");
     let release = operator.force_release(Some(guard.token())).await.succeeds();
     if release != Release::Released {
-        // If the lease expired on a busy machine, this retries the case with longer times.
+        // On a busy machine, the lease may have expired. `still_holds` then makes the suite retry the case with longer
+        // times.
         guard.still_holds();
         bail!("force_release with the current token {} returned {release:?}", guard.token());
     }
@@ -158,7 +160,8 @@ async fn a_lock_can_be_extended_to_a_longer_ttl(t: &Trial) {
     let left = guard.remaining();
     ensure!(left > t.long_ttl() / 2, "a lease extended to {:?} has only {left:?} left", t.long_ttl());
     guard.extend(ttl).await.fails_with(ErrorKind::InvalidConfig);
-    // Sleep past the first TTL, but not past the longer one, which the backend's maximum TTL may limit.
+    // Sleep past the first TTL, but not past the longer one. The backend's maximum TTL may make the longer TTL less
+    // than twice the first, so sleep at most until halfway between the two.
     sleep((ttl * 2).min((ttl + t.long_ttl()) / 2)).await;
     t.lock().is_refused().await;
 }

@@ -1,4 +1,4 @@
-//! If the outcome of a call is unknown, the client resolves it and leaves no orphaned claim.
+//! If the outcome of a call is unknown, the client resolves that doubt and leaves no orphaned claim.
 use lock_core::ErrorKind;
 use tokio::time::{sleep, timeout};
 
@@ -25,7 +25,7 @@ async fn an_acquire_whose_answer_was_lost_finds_its_own_lock(t: &Trial) {
     lock.acquires_and_releases().await;
     link.set(Network::RepliesLost);
     let acquiring = tokio::spawn(async move { lock.acquires().await });
-    // If the client had no open connection, the request was not sent and the lock stays free.
+    // This wait may time out: if the client had no open connection, the request was not sent and the lock stays free.
     let _ = timeout(t.op_timeout() / 2, t.wait_until_held()).await;
     link.set(Network::Healthy);
     let guard = t.join_all([acquiring]).await.remove(0);
@@ -35,7 +35,8 @@ async fn an_acquire_whose_answer_was_lost_finds_its_own_lock(t: &Trial) {
     t.lock().acquires_and_releases().await;
 }
 
-/// Field cases A1 and A2: the client releases a failed acquire, even one that arrives late, without affecting others.
+/// Field cases A1 and A2: after an acquire fails, the client releases its claim, even if the request reaches the
+/// service late. That release does not affect other clients.
 async fn an_acquire_that_ends_without_an_answer_leaves_nothing(t: &Trial) {
     tokio::join!(
         ensure_failed_acquire_is_released(t, Network::RepliesLost, Ending::Timeout),
@@ -89,7 +90,8 @@ async fn a_release_whose_answer_was_lost_can_be_repeated(t: &Trial) {
     successor.releases().await;
 }
 
-/// Field case A9: the client retries a failed release by itself. The TTL is long, so only that can have freed the lock.
+/// Field case A9: the client retries a failed release by itself. The TTL is too long to expire during the case, so only
+/// such a retry can free the lock.
 async fn a_release_in_an_outage_happens_after_it(t: &Trial) {
     for network in [Network::Silent, Network::Refused] {
         for is_dropped in [false, true] {
@@ -135,8 +137,8 @@ async fn a_wait_that_ends_in_an_outage_leaves_no_place(t: &Trial) {
         let (client, link) = t.client_over_link();
         let holder = t.lock().acquires().await;
         let lock = t.lock_of(&client);
-        let waiting = lock.clone().wait(t.ttl());
-        let waiting = tokio::spawn(async move { waiting.acquire().await });
+        let waiter = lock.clone().wait(t.ttl());
+        let waiting = tokio::spawn(async move { waiter.acquire().await });
         lock.is_refused().await;
         link.set(network);
         lock.try_acquire().await.fails_with(ErrorKind::Unavailable);
@@ -151,7 +153,8 @@ async fn a_wait_that_ends_in_an_outage_leaves_no_place(t: &Trial) {
     }
 }
 
-/// Field cases A16 and A32: the lock is released while the waiter is partitioned, so the waiter never gets a hint.
+/// Field cases A16 and A32: the lock is released while the waiter is partitioned, so the waiter is never notified of
+/// the release. It must still acquire the lock.
 async fn a_waiter_that_was_cut_off_gets_the_lock(t: &Trial) {
     for network in [Network::RepliesLost, Network::Silent, Network::Refused] {
         let (client, link) = t.client_over_link();

@@ -1,4 +1,5 @@
-//! Every backend accepts the same names and TTLs within its bounds, and rejects the rest with the same errors.
+//! Every backend accepts the same names, and any TTL within its bounds. All backends reject other values with the same
+//! errors.
 use std::time::Duration;
 
 use lock_core::ErrorKind;
@@ -14,8 +15,10 @@ cases! { "client_limits":
     an_odd_ttl_is_rounded_and_not_refused,
 }
 
-/// Field case A41: names that have a special meaning in a path, a pattern, a query or the service. They have no random
-/// prefix, so other runs may use them too, and each is held only briefly.
+/// Field case A41: a lock can have a name with a special meaning in a path, a pattern, a query or the service.
+///
+/// These names have no random prefix, so other runs of the suite may use them too. The case therefore holds each lock
+/// only briefly.
 async fn names_that_mean_something_elsewhere_are_just_names(t: &Trial) {
     let client = t.client();
     let paths = [".", "..", "/", "//", "/a", "a/", "a//b", "a/../b", "file:///var/x", "zookeeper"];
@@ -39,7 +42,8 @@ async fn a_ttl_out_of_bounds_is_refused(t: &Trial) {
     let guard = t.lock().acquires().await;
     let lock = t.lock();
     let tiny = [Duration::ZERO, Duration::from_nanos(1), Duration::from_micros(999), Duration::from_millis(1)];
-    // These overflow a service's numeric type: etcd's seconds, or JavaScript's and Java's milliseconds.
+    // These TTLs overflow the numeric types of services, such as etcd's count of seconds, or a count of milliseconds in
+    // JavaScript or Java.
     let huge = [9_000_000_001_000, 9_000_000_000_000_000, i64::MAX as u64, u64::MAX].map(Duration::from_millis);
     let extremes = tiny.into_iter().chain(huge).chain([below, above, Duration::MAX]);
     for ttl in extremes.filter(|ttl| *ttl < min || *ttl > max) {

@@ -1,4 +1,4 @@
-//! However a lease is lost, its holder detects that before it does any more work under the lock.
+//! No matter how a lease is lost, its holder detects the loss before it does any more work under the lock.
 use lock_core::{Fencing, LeaseState, LossReason};
 use tokio::time::sleep;
 
@@ -26,7 +26,8 @@ async fn a_holder_learns_that_the_service_forgot_it(t: &Trial) {
     sleep(t.steady_ttl()).await;
     ensure!(guard.state() == LeaseState::Lost, "a lost lock changed state to {:?}", guard.state());
     ensure!(successor.is_held(), "the successor also lost the lock: {successor:?}");
-    // An eviction may also delete the last token, since only some services store it separately.
+    // The successor's token must be higher, unless the backend's fencing is weak: only some services store the last
+    // token separately from the lock, so an eviction may delete that token too.
     let is_valid =
         successor.token() > guard.token() || matches!(t.capabilities().fencing, Fencing::BestEffort | Fencing::Process);
     ensure!(is_valid, "token {} is not higher than the previous token {}", successor.token(), guard.token());
@@ -46,7 +47,8 @@ async fn what_the_service_forgot_is_not_brought_back(t: &Trial) {
     t.lock().acquires_and_releases().await;
 }
 
-/// Checks that the guard reports the loss as `Gone`, before its lease would have expired, and keeps that reason.
+/// Checks that the guard reports the loss as `Gone` before its lease would have expired, and that the reason does not
+/// change afterwards.
 async fn ensure_eviction_is_detected(t: &Trial, guard: &lock_core::LockGuard) {
     let reason = t.wait_for(guard.lost(), "the loss notification").await;
     if reason == LossReason::Expired {
@@ -59,8 +61,8 @@ async fn ensure_eviction_is_detected(t: &Trial, guard: &lock_core::LockGuard) {
     guard.release_reports_not_held().await;
 }
 
-/// Field cases A8 and A37: during a suspend, no timer fires and no call is made. The first check after it must detect
-/// the expiry from the clock alone.
+/// Field cases A8 and A37: while the machine is suspended, no timer fires and no call is made. The first check after
+/// the machine resumes must detect the expiry from the clock alone.
 async fn a_machine_that_slept_for_too_long_is_a_loss_before_any_use(t: &Trial) {
     let lock = t.lock().ttl(t.steady_ttl());
     let guard = lock.acquires().await;
@@ -77,7 +79,8 @@ async fn a_machine_that_slept_for_too_long_is_a_loss_before_any_use(t: &Trial) {
     t.lock().acquires_and_releases().await;
 }
 
-/// Field case A37: after a short suspend, the lease would expire before the next extension, so the client extends now.
+/// Field case A37: after a short suspend, the lease would expire before the next scheduled extension. The client must
+/// therefore extend it immediately.
 async fn a_machine_that_slept_for_a_moment_loses_nothing(t: &Trial) {
     let guard = t.lock().ttl(t.double_ttl()).acquires().await;
     let rival = t.lock();
@@ -97,7 +100,7 @@ async fn a_forgotten_guard_ends_by_its_max_hold(t: &Trial) {
     let begin = t.clock().now();
     let guard = lock.max_hold(max).acquires().await;
     let lease = guard.lease();
-    let granted = t.clock().now();
+    let granted_at = t.clock().now();
     std::mem::forget(guard);
     let successor = t.lock().wait(max + t.wait_limit()).acquires().await;
     let held = t.clock().now().since(begin);
@@ -107,7 +110,7 @@ async fn a_forgotten_guard_ends_by_its_max_hold(t: &Trial) {
     }
     ensure!(held >= max, "a lock with a max_hold of {max:?} was acquired by another client after only {held:?}");
     ensure!(reason == LossReason::MaxHold, "the lock reached its max_hold, but the loss reason is {reason:?}");
-    let lease_length = lease.deadline().since(granted);
+    let lease_length = lease.deadline().since(granted_at);
     ensure!(lease_length <= max, "a lock with a max_hold of {max:?} had a lease of {lease_length:?}");
     successor.releases().await;
 }

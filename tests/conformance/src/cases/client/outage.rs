@@ -25,7 +25,8 @@ cases! { "client_outage":
 /// Every network fault under which no response arrives.
 const OUTAGES: [Network; 3] = [Network::RepliesLost, Network::Silent, Network::Refused];
 
-/// Field case A19: each call fails with `Unavailable` in time. The client cannot know whether a lock is held.
+/// Field case A19: during an outage, each call fails with `Unavailable` within its timeout. That includes an attempt on
+/// a held lock, because the client cannot know that the lock is held.
 async fn no_call_hangs_or_takes_silence_for_an_answer(t: &Trial) {
     let lock_of = |client: &lock_core::LockClient, suffix: &str| {
         client.lock(t.name_with(suffix).as_str()).ttl(t.long_ttl()).wait(t.wait_limit())
@@ -95,7 +96,8 @@ async fn a_client_made_in_an_outage_works_after_it(t: &Trial) {
     }
 }
 
-/// Field case A19: `close` returns the locks that it could not release, and releases them once the service recovers.
+/// Field case A19: `close` returns the names of the locks that it could not release. The client releases those locks
+/// once the service recovers.
 async fn closing_in_an_outage_takes_no_longer_than_allowed(t: &Trial) {
     for network in OUTAGES {
         let (client, link) = t.client_over_link();
@@ -114,12 +116,14 @@ async fn closing_in_an_outage_takes_no_longer_than_allowed(t: &Trial) {
     }
 }
 
-/// Field case A4: a failed extension does not lose the lock, and is retried before the next third of the TTL.
+/// Field case A4: a failed extension does not lose the lock. The client extends after each third of the TTL, but it
+/// retries a failed extension sooner than that.
 async fn an_outage_shorter_than_the_lease_loses_nothing(t: &Trial) {
     tokio::join!(
         survives_outage(t, Network::RepliesLost, 0.4),
         survives_outage(t, Network::Silent, 0.4),
-        // By then, two attempts at thirds of the TTL have failed, and a third one would be too late.
+        // When 30 % of the TTL remains, the extensions at one third and two thirds of the TTL have failed. A client
+        // that waited for another third would be too late.
         survives_outage(t, Network::Refused, 0.3),
     );
 }
@@ -156,7 +160,8 @@ async fn survives_outage(t: &Trial, network: Network, fraction: f64) {
     rival.acquires_and_releases().await;
 }
 
-/// Returns a guard of `client`, whose network will fail, and the same lock on another client.
+/// Acquires a lock with `client`, whose network will fail. Returns the guard, and a rival: a handle to the same lock on
+/// another client.
 async fn guard_and_rival(
     t: &Trial,
     client: &lock_core::LockClient,
@@ -232,12 +237,14 @@ async fn a_slow_answer_shortens_the_lease(t: &Trial) {
     let (client, link) = t.client_over_link();
     let lock = t.lock_of(&client).ttl(t.double_ttl()).auto_extend(false);
     lock.acquires_and_releases().await;
-    // The delay does not grow with the longer times for a slow machine, since a backend may have its own timeouts.
+    // Cap the delay, so that it does not grow when the suite scales up its times for a slow machine. A longer delay
+    // could exceed a backend's own timeouts.
     let delay = (t.op_timeout() / 6).min(Duration::from_millis(250));
     link.set(Network::Slow(delay));
     let guard = lock.acquires().await;
     let left = guard.remaining();
     let granted = guard.ttl();
+    // The client also subtracts 0.2 % of the TTL for clock drift.
     let max_left = granted - granted / 500 - delay;
     ensure!(left <= max_left, "a grant of {granted:?} was delayed by {delay:?}, but still has {left:?} left");
     guard.extends_to(granted).await;

@@ -24,7 +24,7 @@ async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
     t.restart_service().await;
     t.retry_while_unavailable(|| holder.release()).await;
     match t.join_all([waiting]).await.remove(0) {
-        // The waiter has seen a token, and the service may have lost its record of that token.
+        // The waiter saw a token before the restart. If the service has lost that token, it can offer only a lower one.
         Err(error) if error.kind() == ErrorKind::TokenRegression => {
             let is_allowed = t.capabilities().restart < Restart::Tokens;
             ensure!(
@@ -40,8 +40,10 @@ async fn a_waiter_gets_the_lock_even_after_a_restart(t: &Trial) {
     t.lock().acquires_and_releases().await;
 }
 
-/// If grants survive, a restart is a short outage. Otherwise the holder may detect its loss late, but the client must
-/// keep working. With a lock delay, no other client gets the lock before the lease has expired.
+/// If the backend's grants survive a restart, the holder sees only a short outage. If they do not, the holder may
+/// detect its loss late, but its client must keep working.
+///
+/// If the backend has a lock delay, no other client gets the lock before the holder's lease has expired.
 async fn a_held_lock_outlives_a_restart_as_far_as_promised(t: &Trial) {
     let client = t.client();
     let rival = t.lock();
@@ -71,7 +73,8 @@ async fn a_held_lock_outlives_a_restart_as_far_as_promised(t: &Trial) {
         }
     }
     t.retry_while_unavailable(|| guard.release()).await;
-    // Use another lock: the client has seen a token of the first, and the service may have lost its record of it.
+    // Check the client with another lock. The client has seen a token of the first lock, and the service may have lost
+    // that token, so acquiring the first lock again could fail with `TokenRegression`.
     client.lock(t.name_with("/other").as_str()).ttl(t.long_ttl()).wait(t.wait_limit()).acquires_and_releases().await;
     rival.acquires_and_releases().await;
 }

@@ -70,7 +70,8 @@ async fn a_wait_that_is_over_leaves_nothing_behind(t: &Trial) {
     }
 }
 
-/// Field case A19, reversed: a held lock must not look like an outage.
+/// The converse of field case A19, in which an outage looked like a held lock: a held lock must not look like an
+/// outage.
 async fn contention_is_no_error_for_a_try(t: &Trial) {
     let (holder, other) = (t.lock(), t.lock());
     let guard = holder.acquires().await;
@@ -82,7 +83,8 @@ async fn contention_is_no_error_for_a_try(t: &Trial) {
     drop(guard);
 }
 
-/// A zero wait makes one attempt, however slow the response: a free lock is granted, and a held one is a `Timeout`.
+/// A wait of zero makes one attempt, no matter how slow the response is. It acquires a free lock, and fails with
+/// `Timeout` on a held one.
 async fn a_wait_of_nothing_is_a_try(t: &Trial) {
     let lock = t.lock().wait(Duration::ZERO);
     let guard = lock.acquires().await;
@@ -92,7 +94,8 @@ async fn a_wait_of_nothing_is_a_try(t: &Trial) {
     lock.acquires_and_releases().await;
 }
 
-/// Only a client's first waiter sends requests, so the client determines the order, regardless of the service's.
+/// Of a client's waiters, only the first sends requests. The client therefore serves its waiters in order, even if the
+/// service guarantees no order.
 async fn waiters_of_one_client_are_served_in_order(t: &Trial) {
     let lock = t.lock();
     let guard = lock.acquires().await;
@@ -106,7 +109,7 @@ async fn waiters_of_one_client_are_served_in_order(t: &Trial) {
             sender.send(number).expect("the case receives until all are served");
             drop(guard);
         });
-        // The first poll adds it to the client's queue.
+        // The first poll adds this waiter to the client's queue.
         let result = cancel_after_polls(1, &mut acquiring).await;
         ensure!(result.is_none(), "waiter {number} got a lock that is held");
         waiting.push(tokio::spawn(acquiring));
@@ -117,7 +120,7 @@ async fn waiters_of_one_client_are_served_in_order(t: &Trial) {
     ensure!(served.is_sorted(), "waiters 0 to 9 were served in the order {served:?}");
 }
 
-/// Field case A17, with a lease that has to be extended meanwhile: the waiters must not starve the holder.
+/// Field case A17: many waiters must not starve the holder, which has to extend its lease while they wait.
 async fn waiters_of_many_clients_are_all_served(t: &Trial) {
     let holder = t.lock().ttl(t.steady_ttl()).acquires().await;
     let clients = [t.client(), t.client(), t.client()];
@@ -132,7 +135,7 @@ async fn waiters_of_many_clients_are_all_served(t: &Trial) {
     t.join_all(waiting).await;
 }
 
-/// Field case A11.
+/// Field case A11: a wait of `Duration::MAX` does not overflow.
 async fn a_wait_without_limit_is_no_overflow(t: &Trial) {
     let lock = t.lock().wait(Duration::MAX);
     let guard = lock.acquires().await;

@@ -43,7 +43,8 @@ async fn what_is_gone_is_an_answer(t: &Trial) {
     contender.release_reports_not_held().await;
 }
 
-/// Applications rely on the capabilities, so a call must fail with `Unsupported` if and only if they declare that.
+/// Applications rely on the capabilities. A call must therefore fail with `Unsupported` if and only if the capabilities
+/// declare it unsupported.
 async fn what_the_backend_cannot_do_is_unsupported(t: &Trial) {
     let backend = t.open();
     let capabilities = t.capabilities();
@@ -82,7 +83,8 @@ async fn a_call_without_an_answer_is_neither_yes_nor_no(t: &Trial) {
     }
 }
 
-/// Field case A2: an error may report "no effect" only if that is true, because the core then skips the cleanup.
+/// Field case A2: an error may report that its call had no effect only if that is true, because the core skips the
+/// cleanup after such an error.
 async fn a_call_that_is_said_to_have_done_nothing_did_nothing(t: &Trial) {
     for network in [Network::RepliesLost, Network::Silent, Network::Refused] {
         let (client, link) = t.contender_over_link();
@@ -136,7 +138,7 @@ async fn taking_a_lock_away_without_an_answer_is_neither_yes_nor_no(t: &Trial) {
     }
 }
 
-/// Field case A18: calls share connections, and must not receive the response to a cancelled call.
+/// Field case A18: calls share connections, and a later call must not receive the response to a cancelled one.
 async fn an_answer_belongs_to_its_own_call(t: &Trial) {
     ensure_responses_match_calls(t, t.contender(), 100).await;
 }
@@ -149,7 +151,8 @@ async fn an_answer_belongs_to_its_own_call_even_if_it_is_late(t: &Trial) {
     link.set(Network::Healthy);
 }
 
-/// A call that received another's response would report a held lock as granted, or a lost one as extended.
+/// Cancels an acquire in each round, and checks the results of the calls that follow. A call that received the response
+/// to another call would report a held lock as granted, or a lost one as extended.
 async fn ensure_responses_match_calls(t: &Trial, client: Contender, rounds: usize) {
     let mut holder = t.contender();
     holder.acquires().await;

@@ -69,12 +69,12 @@ async fn a_released_lock_can_be_had_at_once(t: &Trial) {
     }
 }
 
-/// Field cases A27 and A41: names are compared in full and byte by byte, however the service treats slashes, prefixes,
-/// patterns, letter case and hashes.
+/// Field cases A27 and A41: names are compared in full and byte by byte, no matter how the service treats slashes,
+/// prefixes, patterns, letter case and hashes.
 async fn names_that_are_almost_the_same_are_independent(t: &Trial) {
     let (one, other) = (t.contender(), t.contender());
     let mut holders = Vec::new();
-    // Sequentially, so that each lock is requested while all earlier ones are held.
+    // Acquire the locks sequentially, so that each one is requested while all earlier ones are held.
     for name in names_like(t.name().as_str(), t.capabilities().max_name_bytes) {
         let mut holder = one.sibling_for(&name);
         holder.acquires().await;
@@ -91,7 +91,8 @@ async fn names_that_are_almost_the_same_are_independent(t: &Trial) {
         tokio::spawn(async move {
             holder.releases().await;
             next.acquires().await;
-            // The case's cleanup finds locks by the prefix of its own name, which some of these names lack.
+            // Release the lock explicitly. The suite's cleanup finds only locks whose names start with the case's name,
+            // and some of these names do not.
             next.releases().await;
         })
     });
@@ -105,7 +106,7 @@ fn names_like(base: &str, max_bytes: usize) -> Vec<LockName> {
         "{a}", ":", ":0", "\\", "'", "\"", "$x", "~", "\u{a0}", "\u{e9}", "e\u{301}", "e", "\u{5d0}", "🔒", "\u{ffff}",
         "\u{df}", "s", "ss", "+", "#", "#a", "&", ";", ",", "@", "_",
     ];
-    // The first pair has the same CRC-32, and the second the same hash code in Java.
+    // The first two strings have the same CRC-32. The last two have the same hash code in Java.
     let collisions = ["plumless", "buckeroo", "Aa", "BB"];
     let prefixes = ["/", " ", ".", "../", "{}", "file:///"];
     let longest = format!("{base}{}", "x".repeat(max_bytes - base.len()));

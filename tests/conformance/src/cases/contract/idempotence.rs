@@ -54,7 +54,8 @@ async fn an_ask_given_up_at_any_point_can_be_repeated(t: &Trial) {
     }
 }
 
-/// A retry with a shorter TTL does not shorten the grant. Requests may be reordered, or a holder may lower its TTL.
+/// A retry with a shorter TTL does not shorten the grant. Such a retry can arrive if requests are reordered, or if a
+/// holder lowers its TTL.
 async fn an_ask_for_less_shortens_nothing(t: &Trial) {
     let mut first = t.contender();
     let granted = first.acquires().await.ttl;
@@ -65,7 +66,7 @@ async fn an_ask_for_less_shortens_nothing(t: &Trial) {
     t.contender().is_refused().await;
 }
 
-/// An extension with a shorter TTL keeps the grant's longer remaining time, and returns that.
+/// If a grant has more time left than an extension requests, the grant keeps that time, and the extension returns it.
 async fn an_extension_by_less_shortens_nothing(t: &Trial) {
     let mut first = t.contender();
     let granted = first.acquires().await.ttl;
@@ -76,7 +77,8 @@ async fn an_extension_by_less_shortens_nothing(t: &Trial) {
     t.contender().is_refused().await;
 }
 
-/// Concurrent extensions do not lose the lock. The core sends another extension while one has no response.
+/// Concurrent extensions do not lose the lock. They occur in practice, because the core sends another extension while
+/// an earlier one still has no response.
 async fn extensions_at_once_lose_nothing(t: &Trial) {
     let mut first = t.contender();
     first.acquires().await;
@@ -87,7 +89,8 @@ async fn extensions_at_once_lose_nothing(t: &Trial) {
     });
     let extensions: Vec<_> = extensions.collect();
     let results = t.wait_for(t.join_all(extensions), "ten concurrent extensions to return").await;
-    // A call that conflicts with another may fail with an unknown outcome.
+    // Errors are allowed, because a call that conflicts with another may fail with an unknown outcome. `Lost` is not
+    // allowed.
     let lost = results.iter().any(|result| matches!(result, Ok(Extension::Lost)));
     ensure!(!lost, "one of ten concurrent extensions by {first} returned Lost: {results:?}");
     first.extends().await;

@@ -57,7 +57,8 @@ async fn what_is_left_is_shown_and_falls(t: &Trial) {
 /// Slightly more than a second, since some services report the remaining time in whole seconds.
 const OVER_A_SECOND: Duration = Duration::from_millis(1100);
 
-/// The maximum TTL is too long to wait for. So the reported remaining time, if any, must cover the returned TTL.
+/// The case cannot wait for the maximum TTL to expire. Instead, it checks that the remaining time that `inspect`
+/// reports, if any, covers the TTL that the acquire returned.
 async fn what_is_left_of_the_longest_ttl_is_shown(t: &Trial) {
     let mut holder = t.contender().with_ttl(t.capabilities().ttl_max);
     holder.acquires().await;
@@ -82,7 +83,8 @@ async fn ensure_remaining_covers_lease(t: &Trial, holder: &Contender) {
     ensure!(is_enough, "{holder} is guaranteed {guaranteed:?}, but inspect reports only {left:?} remaining");
 }
 
-/// The prefix is literal text, even if it contains the service's wildcards or separators.
+/// `list` returns the held locks in the order of their names. It treats its prefix as literal text, even if the prefix
+/// contains the service's wildcards or separators.
 async fn held_locks_are_listed_in_the_order_of_their_names(t: &Trial) {
     let client = t.client();
     let mut guards = Vec::new();
@@ -130,7 +132,8 @@ async fn waiters_are_listed_unless_that_is_unsupported(t: &Trial) {
     let guard = t.lock().acquires().await;
     let observer = t.lock();
     let waiters = match observer.waiters().await {
-        // A service may also work without the permissions for its queue.
+        // `Denied` is allowed too, because a client can use locks without having permission to read the service's
+        // queue.
         Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => return,
         waiters => waiters.succeeds(),
     };

@@ -77,7 +77,7 @@ async fn extensions_do_not_add_up(t: &Trial) {
     t.contender().acquires().await;
 }
 
-/// Field case A10: the expiry that the service stores does not grow with repeated extensions either.
+/// Field case A10: repeated extensions do not add up in the expiry that the service stores.
 async fn what_the_service_keeps_of_an_extended_grant_ends_in_time(t: &Trial) {
     let mut first = t.contender();
     let mut granted = first.acquires().await.ttl;
@@ -103,7 +103,8 @@ async fn a_lost_answer_leaves_a_grant_that_ends_of_itself(t: &Trial) {
     t.contender().acquires().await;
 }
 
-/// An acquire is cancelled at each await point. A lock always has an expiry, even between two requests of one call.
+/// An acquire is cancelled at each await point in turn, and whatever it has stored must expire. A backend that needs
+/// several requests for one call must not leave a lock without an expiry between them.
 async fn an_ask_given_up_at_any_point_leaves_nothing_that_stays(t: &Trial) {
     let (one, other) = (t.contender(), t.contender());
     let mut cancelled = Vec::new();
@@ -136,7 +137,7 @@ async fn a_place_in_the_queue_ends_of_itself(t: &Trial) {
     let mut dead = t.contender().with_ttl(t.ttl()).queueing();
     holder.acquires().await;
     dead.is_refused().await;
-    // A queue entry may outlive the holder's grant, unless that is extended.
+    // Keep extending the holder's grant, which could otherwise expire before the queue entry does.
     let mut expiry = pin!(dead.waits_for_expiry());
     while timeout(t.ttl(), &mut expiry).await.is_err() {
         holder.extends().await;

@@ -1,4 +1,5 @@
-//! Rule 2, minimum lifetime: a grant stays live for at least the returned TTL, from when the service handled the call.
+//! Rule 2, minimum lifetime: a grant stays live for at least the returned TTL, counted from when the service handled
+//! the call.
 use std::time::Duration;
 
 use lock_core::Attempt;
@@ -60,7 +61,8 @@ async fn a_grant_outlives_the_refusals_of_others(t: &Trial) {
     holder.extends().await;
 }
 
-/// If claims share a session, the later one may get less than it requested, but no TTL that outlasts the session.
+/// If two claims share a session, the later claim may get a shorter TTL than it requested. It must not get a TTL that
+/// outlasts the session.
 async fn a_grant_outlives_a_shorter_one_of_its_client(t: &Trial) {
     let ttl = (t.ttl() * 2).min(t.capabilities().ttl_max);
     let mut longer = t.contender().with_ttl(ttl);
@@ -82,9 +84,11 @@ async fn a_grant_to_a_waiter_lives_as_long_as_promised(t: &Trial) {
     ensure_held_until_expiry(t, &waiter).await;
 }
 
-/// Field case A37: the clients' clocks differ, as those of hosts do. A clock that is ahead must not expire a grant
-/// early, and one that is behind must not expire it late.
+/// Field case A37: the clients' clocks differ, as those of real hosts do. A client whose clock is ahead must not make a
+/// grant expire early, and a client whose clock is behind must not make it expire late.
 async fn no_clients_clock_ends_a_grant(t: &Trial) {
+    // The suite sets each new contender's clock ahead of the previous one's. So the clock of `behind` is behind the
+    // holder's, and the clock of the rival in `ensure_held_until_expiry` is ahead of it.
     let (behind, holder) = (t.contender(), t.contender());
     let mut early = holder.sibling().with_ttl(t.ttl());
     early.acquires().await;
@@ -95,8 +99,8 @@ async fn no_clients_clock_ends_a_grant(t: &Trial) {
     behind.sibling_for(late.name()).acquires().await;
 }
 
-/// Checks that another client is refused until the lease of `holder` expires. A grant whose response arrives after that
-/// proves nothing and is ignored, so a slow machine cannot fail this check.
+/// Checks that another client is refused until the lease of `holder` expires. If the response to an attempt arrives
+/// after the expiry, it proves nothing and is ignored. A slow machine therefore cannot fail this check.
 pub(crate) async fn ensure_held_until_expiry(t: &Trial, holder: &Contender) {
     let mut rival = t.contender().with_ttl(t.ttl());
     loop {

@@ -1,4 +1,5 @@
-//! Rule 7, no residue: a refused claim that may not queue leaves no state behind, and queues are served in order.
+//! Rule 7, no residue: a claim that is not allowed to queue leaves no state behind when it is refused. Queues are
+//! served in order.
 use lock_core::Attempt;
 
 use crate::Trial;
@@ -15,7 +16,7 @@ cases! { "7_no_trace":
     waiters_for_names_that_are_almost_the_same_are_independent needs Fifo,
 }
 
-/// Field case A29, for claims that may not queue.
+/// Field case A29: refused claims leave no queue entry behind if they are not allowed to queue.
 async fn refused_tries_leave_nothing_behind(t: &Trial) {
     let (mut holder, other) = (t.contender(), t.contender());
     holder.acquires().await;
@@ -57,7 +58,7 @@ async fn a_refused_try_leaves_the_holder_as_it_was(t: &Trial) {
     ensure!(after == before, "a refused attempt changed the holder from {before:?} to {after:?}");
 }
 
-/// A refused claim that may not queue does not block a waiter.
+/// A refused claim does not block a waiter if that claim is not allowed to queue.
 async fn a_refused_try_does_not_stand_before_a_waiter(t: &Trial) {
     let mut holder = t.contender();
     let mut waiter = t.contender().queueing();
@@ -80,7 +81,7 @@ async fn a_try_does_not_overtake_a_waiter(t: &Trial) {
     waiter.acquires().await;
 }
 
-/// Field case A40, with waiters that are all alive.
+/// Field case A40, without its dead waiters: live waiters are served in the order in which they queued.
 async fn waiters_are_served_in_order(t: &Trial) {
     let mut holder = t.contender();
     holder.acquires().await;

@@ -71,7 +71,7 @@ async fn a_slow_release_leaves_the_successor_alone(t: &Trial) {
     let backend = first.backend();
     let claim = first.claim();
     let wait_limit = t.wait_limit();
-    // The result does not matter here, and there may be none.
+    // The result of the release does not matter here, and the call may even time out.
     let releasing = tokio::spawn(async move { timeout(wait_limit, backend.release(&claim)).await.ok() });
     while let Attempt::Contended(_) = successor.tries_to_acquire().await.response {
         sleep(t.ttl() / 20).await;
@@ -97,7 +97,7 @@ async fn a_slow_extension_leaves_the_successor_alone(t: &Trial) {
         let sent = clock.now();
         (sent, timeout(wait_limit, backend.extend(&claim)).await.ok())
     });
-    let granted = loop {
+    let granted_at = loop {
         let attempt = successor.tries_to_acquire().await;
         if let Attempt::Granted(_) = attempt.response {
             break attempt.received;
@@ -106,7 +106,7 @@ async fn a_slow_extension_leaves_the_successor_alone(t: &Trial) {
     };
     let (sent, response) = t.join_all([extending]).await.remove(0);
     if let Some(Ok(Extension::Extended { ttl, .. })) = response {
-        let early = t.valid_until(sent, ttl).since(granted);
+        let early = t.valid_until(sent, ttl).since(granted_at);
         ensure!(early.is_zero(), "{successor} was granted the lock {early:?} before the lease of {first} ended");
     }
     link.set(Network::Healthy);
@@ -127,7 +127,8 @@ async fn a_release_leaves_the_clients_other_locks_alone(t: &Trial) {
 
 /// The expiry of one claim does not affect the client's other locks, unless they share a session.
 async fn a_claim_that_ran_out_leaves_the_clients_other_locks_alone(t: &Trial) {
-    // Read through a client builder, which also applies the deprecated `ceiling` field.
+    // Read the capabilities through a client builder, because it also takes the deprecated `ceiling` field into account
+    // when it reports `ttl_per`.
     if t.builder(t.open()).capabilities().ttl_per == TtlPer::Session {
         return;
     }

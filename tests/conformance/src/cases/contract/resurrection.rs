@@ -111,7 +111,8 @@ async fn an_ask_over_an_old_connection_does_not_land_after_the_release(t: &Trial
     release_overtakes_a_request(t, identity).await;
 }
 
-/// Checks that an acquire which arrives after the release has no effect, for the claim that `configure` returns.
+/// Checks that an acquire has no effect if it arrives after the claim's release. `configure` can change the claim
+/// first, for example to make it shared.
 pub(crate) async fn release_overtakes_a_request(t: &Trial, configure: fn(Contender) -> Contender) {
     if t.version() >= 2 {
         t.check_link_implements_forgotten().await;
@@ -121,10 +122,12 @@ pub(crate) async fn release_overtakes_a_request(t: &Trial, configure: fn(Contend
     let mut before = first.sibling_for(&t.name_with("/before"));
     before.acquires().await;
     link.set(Network::Forgotten);
-    // This may get a response, if the backend resends the request on another connection.
+    // Ignore the result. The call may get a response after all, if the backend resends the request on another
+    // connection.
     let _ = timeout(t.ttl(), first.tries_allowing_errors()).await;
     first.mark_in_doubt();
-    // A release that also entered the dead connection would arrive after the delayed request and undo it.
+    // Wait until the backend has a new connection. If the release were also sent on the dead connection, it would
+    // arrive after the delayed acquire and undo it, and the case would prove nothing.
     if t.version() >= 2 && !t.reaches_service(&first).await {
         let message = "no response in Network::Forgotten: the backend does not reconnect, or the link blocks it";
         fail_with_error(ErrorKind::Unavailable, Location::caller(), message.to_owned());

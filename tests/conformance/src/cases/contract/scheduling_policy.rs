@@ -37,7 +37,8 @@ async fn a_waiter_gets_nothing_without_asking_again(t: &Trial) {
     t.contender().acquires().await;
 }
 
-/// The core extends after a third of the TTL. A backend must not extend a grant by itself, even while it stays open.
+/// Only the core schedules extensions, after each third of the TTL. A backend must not extend a grant by itself, even
+/// while the backend stays open.
 async fn an_idle_backend_extends_nothing(t: &Trial) {
     let mut first = t.contender().with_ttl(t.ttl());
     first.acquires().await;
@@ -47,7 +48,7 @@ async fn an_idle_backend_extends_nothing(t: &Trial) {
     first.extend_reports_lost().await;
 }
 
-/// The constructor does not connect. The first call does, on the runtime that polls it.
+/// A backend's constructor does not connect. The first call connects, on the runtime that polls that call.
 async fn a_backend_can_be_made_and_dropped_outside_any_runtime(t: &Trial) {
     let trial = t.clone();
     let thread = std::thread::spawn(move || drop(trial.open_unmanaged()));

@@ -96,8 +96,9 @@ async fn extending_keeps_the_token(t: &Trial) {
     }
 }
 
-/// The service may have lost data since the client saw the token. The backend must grant a higher one or return
-/// `TokenRegression`, because a lower one would make the new holder's writes look stale.
+/// A claim carries the highest token that its client has seen, and the service may have lost data since then. The
+/// backend must grant a higher token or return `TokenRegression`, because a lower token would make the new holder's
+/// writes look stale.
 async fn a_grant_is_above_the_highest_token_seen(t: &Trial) {
     let mut first = t.contender();
     let last = first.acquires().await.token;
@@ -129,7 +130,8 @@ async fn the_holder_is_shown_with_its_token(t: &Trial) {
     ensure!(is_correct, "{first} was granted token {token}, but inspect reports {shown:?}");
 }
 
-/// A refusal reports no token above the holder's, because the client will request a token above any that it has seen.
+/// A refusal must not report a token above the holder's. The client remembers every token that it sees, and later
+/// requests a higher one.
 async fn a_refusal_tells_of_no_token_that_nobody_was_granted(t: &Trial) {
     let (mut holder, mut other) = (t.contender(), t.contender());
     let token = holder.acquires().await.token;

@@ -1,4 +1,5 @@
-//! A watch returns when a retry could get a different result. A spurious hint is allowed, but a missed one is not.
+//! A watch returns when a retry could get a different result. It may also return without a reason, but it must never
+//! miss such a change.
 use std::convert::identity;
 use std::time::Duration;
 
@@ -76,7 +77,7 @@ async fn no_release_is_missed(t: &Trial) {
     }
 }
 
-/// All watches of a backend may share one stream. Cancelling one watch must not close it.
+/// All watches of a backend may share one stream. Cancelling one watch must not close that stream.
 async fn one_watch_given_up_leaves_the_others(t: &Trial) {
     let mut holder = t.contender();
     holder.acquires().await;
@@ -85,7 +86,7 @@ async fn one_watch_given_up_leaves_the_others(t: &Trial) {
     let mut cancelled = waiter.sibling();
     cancelled.is_refused().await;
     let waiting = tokio::spawn(async move { waiter.acquires_when_notified().await });
-    // This watch may return, since a spurious hint is allowed.
+    // Start a second watch and cancel it. It may also return before that, since a spurious notification is allowed.
     cancelled.watches_for(t.ttl() / 4).await;
     holder.releases().await;
     t.join_all([waiting]).await;
@@ -99,7 +100,8 @@ async fn a_place_that_is_gone_calls_at_once(t: &Trial) {
     waiter.is_refused().await;
     waiter.waits_for_expiry().await;
     if !waiter.watches_for(t.wait_limit()).await {
-        // If the queue entry still existed, it would block a later claim.
+        // Before failing, confirm that the queue entry has really expired. If it still existed, it would block this
+        // later claim.
         let mut later = t.contender();
         holder.releases().await;
         later.acquires().await;
@@ -129,9 +131,11 @@ async fn the_next_in_the_queue_is_called(t: &Trial) {
     t.join_all(waiting).await;
 }
 
-/// Field case A32: a watch returns if its connection breaks, since a release in the meantime is not reported again.
+/// Field case A32: a watch returns if its connection breaks, since the service does not later report a release that
+/// happened while the watch was disconnected.
 async fn a_watch_whose_connection_broke_does_not_sleep_on(t: &Trial) {
-    // A watch that had not subscribed before the fault may never return, so retry with more time for a slow machine.
+    // On a slow machine, the watch may not have subscribed before the fault, and then it may never return. So retry,
+    // and give the watch more time to subscribe.
     for time_factor in [1, 4, 16] {
         let (mut waiter, link) = t.contender_over_link();
         let mut holder = t.contender();
@@ -175,7 +179,8 @@ async fn a_holder_is_called_when_its_lock_is_taken_away(t: &Trial) {
     t.join_all([waiting]).await;
 }
 
-/// The other cases end within milliseconds. They miss a watch that the server ends, or stops serving, after a second.
+/// A watch that has been idle still notifies. The other cases end within milliseconds, so they would not detect a
+/// server that ends a watch, or stops serving it, after a second.
 async fn an_idle_watch_still_notifies_a_waiter(t: &Trial) {
     let check = async |suffix: &str, configure: fn(Contender) -> Contender| {
         let name = t.name_with(suffix);

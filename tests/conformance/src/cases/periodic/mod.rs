@@ -1,4 +1,4 @@
-//! Cases for watermarks, and for the jobs that they limit to one run per period.
+//! Cases for watermarks, and for periodic jobs, which use a watermark to run only once per period.
 
 pub(super) mod once_per_period;
 pub(super) mod processes;

@@ -42,6 +42,7 @@ impl Host {
         self.clock.jump(time.saturating_sub(self.clock.unix_time()));
     }
 
+    /// Tries to run the job, and returns whether it ran instead of being skipped.
     async fn runs(&self) -> bool {
         self.lock.run_once_per(PERIOD, async |_| ()).await.succeeds().is_some()
     }
@@ -52,7 +53,8 @@ async fn hosts_with_different_clocks_run_each_period_once(t: &Trial) {
     let hosts = [(); 3].map(|()| Host::at(t, first - 10 * SECOND));
     let [behind, exact, ahead] = &hosts;
     for number in 0..4 {
-        // One scheduler starts all hosts on the boundary, and they disagree about which side of it they are on.
+        // One scheduler starts all hosts at the boundary between two periods. Their clocks differ, so the hosts
+        // disagree about whether the new period has begun.
         let start = first + PERIOD * number;
         behind.advance_to(start - 10 * SECOND);
         exact.advance_to(start);
@@ -69,7 +71,8 @@ async fn hosts_with_different_clocks_run_each_period_once(t: &Trial) {
             let [has_behind_run, ..] = runs;
             ensure!(has_behind_run, "a host whose clock is 10 s behind skipped period {number}");
         }
-        // A host may still be releasing the lock. It would stop retrying once its clock is past the TTL.
+        // Wait until the lock is free before moving the clocks again. A host may still be retrying its release, and
+        // would give up once its clock has jumped past the TTL.
         t.lock().acquires_and_releases().await;
     }
 }

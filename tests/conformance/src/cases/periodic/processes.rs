@@ -32,11 +32,15 @@ struct Fleet<'a> {
 }
 
 impl<'a> Fleet<'a> {
-    fn new(t: &'a Trial, duration: Duration) -> Self {
+    fn new(t: &'a Trial, job_duration: Duration) -> Self {
         t.uses_watermark(t.name());
         let directory = TempDir::create(t.name());
-        let job =
-            PeriodicJob { name: t.name().clone(), ttl: t.steady_ttl(), duration, log: directory.path().join("log") };
+        let job = PeriodicJob {
+            name: t.name().clone(),
+            ttl: t.steady_ttl(),
+            duration: job_duration,
+            log: directory.path().join("log"),
+        };
         Self { t, hosts: SKEWS.map(|_| t.process()), job, first_period: t.future_period(), _directory: directory }
     }
 
@@ -73,7 +77,10 @@ impl<'a> Fleet<'a> {
     }
 }
 
-/// Waits for the responses. It checks the job's log first, since a failed response may cause a retry.
+/// Waits for the hosts' responses, and checks that no period ran twice.
+///
+/// It checks the job's log before it reports a failed response. Such a failure can make the suite retry the case, which
+/// would hide a period that ran twice.
 async fn finish(fleet: &Fleet<'_>, requests: [PendingRequest; SKEWS.len()]) {
     let at = Location::caller();
     let mut failed = Vec::new();
@@ -113,11 +120,12 @@ async fn no_period_runs_twice_while_processes_are_killed(t: &Trial) {
     let mut fleet = Fleet::new(t, Duration::from_millis(JOB_MILLIS));
     for period in 0..PERIODS {
         let mut requests = fleet.start_all(period);
-        // A killed claim blocks the others until it expires, so not every period has one.
+        // Kill a host only in some periods, because the claim of a killed host blocks the others until it expires.
         let kills_the_runner = period % 10 == 1;
         let kills_any_host = matches!(period % 10, 3 | 5 | 7);
         let victim = if kills_the_runner {
-            // If no process starts the job, their responses show why, and whether a slow machine can be the cause.
+            // Do not fail yet if no process starts the job. `finish` checks the responses first, because they show the
+            // reason, which may be a slow machine.
             timeout(t.wait_limit(), fleet.runner(period)).await.ok()
         } else if kills_any_host {
             sleep(Duration::from_millis(rng.u64(..JOB_MILLIS))).await;

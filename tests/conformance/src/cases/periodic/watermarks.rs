@@ -1,4 +1,5 @@
-//! The contract's section on watermarks.
+//! Cases for the contract's section on watermarks. Raising a watermark to 0 changes nothing, so the cases use that to
+//! read one.
 use lock_core::{Backend, ErrorKind, FencingToken, LockName, Restart};
 
 use crate::suite::case::cases;
@@ -20,7 +21,8 @@ cases! { "watermarks":
     a_watermark_survives_a_restart_as_declared since 5 needs Watermarks Restart,
 }
 
-/// Raises the case's watermark from a new client.
+/// Raises the case's watermark to `to` from a new client, and checks that the call returns `expected`. `when` describes
+/// the situation for the failure message.
 async fn check_raise(t: &Trial, to: u64, expected: u64, when: &str) {
     let value = t.raises_watermark(&t.open(), t.name(), to).await;
     ensure!(value == expected, "{when}, raising the watermark to {to} returned {value} instead of {expected}");
@@ -38,7 +40,7 @@ async fn watermarks_are_unsupported_unless_declared(t: &Trial) {
 async fn a_watermark_only_increases(t: &Trial) {
     let backends = [t.open(), t.open()];
     let mut highest = 0;
-    // As text, 9 would be above 10, and 100 below 20.
+    // These values expose a backend that compares them as text, where 9 would be above 10, and 100 below 20.
     for (to, backend) in [9, 0, 9, 10, 3, 0, 20, 100, 20, 0].into_iter().zip(backends.iter().cycle()) {
         highest = to.max(highest);
         let value = t.raises_watermark(backend, t.name(), to).await;
@@ -60,7 +62,8 @@ async fn concurrent_raises_keep_the_maximum(t: &Trial) {
 
     let backends = Vec::from_iter((0..CLIENTS).map(|_| t.open()));
     for round in 1..=10 {
-        // The highest value starts first, so that a lower one can overwrite it.
+        // Start the raise to the highest value first, so that a non-atomic raise to a lower value has a chance to
+        // overwrite it.
         let highest = round * CLIENTS;
         let raises = backends.iter().zip((0..=highest).rev()).map(|(backend, to)| {
             let trial = t.clone();

@@ -56,7 +56,8 @@ async fn next(t: &Trial, observer: &mut Observer) -> Leader {
     item.unwrap_or_else(|| bail!("the stream of an observer has ended"))
 }
 
-/// Checks that the next item is this holder with this label, or a vacancy. A service need not store every field.
+/// Checks the observer's next item. With `Some((guard, label))`, it must be the holder of that guard, with that label.
+/// With `None`, it must be a vacancy. The item may lack the token or the label, since a service need not store them.
 #[track_caller]
 fn reports(t: &Trial, observer: &mut Observer, expected: Option<(&LockGuard, &str)>) -> impl Future<Output = ()> {
     let at = Location::caller();

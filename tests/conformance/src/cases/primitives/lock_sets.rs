@@ -34,7 +34,8 @@ async fn sets_in_opposite_order_both_finish(t: &Trial) {
     let blockers = [lock(t, second).acquires().await, lock(t, first).acquires().await];
     let hold = t.ttl() / 10;
     let sets = [[first, second], [second, first]].map(|names| tokio::spawn(set(t, names).run(move |_| sleep(hold))));
-    // In the caller's order, each set would now get one lock and wait for the other.
+    // Release the blockers one at a time. If the sets acquired their locks in the order that the caller gave, each set
+    // would now get one lock and deadlock on the other.
     for blocker in blockers {
         sleep(t.ttl() / 2).await;
         ensure!(sets.iter().all(|set| !set.is_finished()), "a set has stopped waiting for {blocker:?}");
@@ -105,12 +106,12 @@ async fn a_set_starts_again_after_a_loss_during_its_wait(t: &Trial) {
     let [first, second] = &names(t);
     let blocker = lock(t, second).acquires().await;
     let waiting = tokio::spawn(set(t, [first, second]).ttl(t.double_ttl()).wait(t.wait_limit() * 2).acquire());
-    let owner = async || t.holder().await.map(|holder| holder.owner);
+    let current_owner = async || t.holder().await.map(|holder| holder.owner);
     t.wait_for(t.wait_until_held(), "the set to acquire its first lock").await;
-    let evicted = owner().await;
+    let evicted_owner = current_owner().await;
     t.evict_holder().await;
     let has_restarted = async {
-        while owner().await.is_none_or(|owner| Some(owner) == evicted) {
+        while current_owner().await.is_none_or(|owner| Some(owner) == evicted_owner) {
             ensure!(!waiting.is_finished(), "a set has stopped waiting for {blocker:?}");
             sleep(t.ttl() / 20).await;
         }
@@ -118,7 +119,7 @@ async fn a_set_starts_again_after_a_loss_during_its_wait(t: &Trial) {
     t.wait_for(has_restarted, "the set to acquire its first lock again").await;
     blocker.releases().await;
     let held = t.join_all([waiting]).await.remove(0).succeeds();
-    if let Some(stale) = held.iter().find(|lease| Some(lease.owner().to_string()) == evicted) {
+    if let Some(stale) = held.iter().find(|lease| Some(lease.owner().to_string()) == evicted_owner) {
         bail!("a set was returned with a lock that it had lost: {stale:?}");
     }
     held.finish().await.succeeds();

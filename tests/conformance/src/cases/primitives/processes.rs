@@ -25,7 +25,10 @@ cases! { "processes":
 
 const PERMITS: usize = 3;
 
-/// Waiters pick among the free slots at random. If hand-offs are slow, a time limit alone allows too few picks.
+/// How many grants of other slots must pass before a case concludes that a slot is never granted.
+///
+/// Waiters pick among the free slots at random, so a slot can be skipped by chance. A time limit alone would not rule
+/// that out, because slow hand-offs leave time for only a few picks.
 const GRANTS_TO_REACH_ANY_SLOT: usize = 50;
 
 /// The processes that share a semaphore, and their history.
@@ -73,7 +76,7 @@ impl<'a> Pool<'a> {
         t.wait_for(grant, "a process to acquire a permit").await
     }
 
-    /// Waits for a grant after `since` to a running process, of a slot that is `wanted`.
+    /// Like `next_grant`, but skips grants until `wanted` accepts the name of the granted slot.
     async fn grant(&mut self, since: BootTime, wanted: impl Fn(&LockName) -> bool) -> Event {
         let deadline = self.t.clock().now() + self.t.wait_limit();
         let mut others = 0;
@@ -88,7 +91,8 @@ impl<'a> Pool<'a> {
         }
     }
 
-    /// Pauses a process, and records from when it may no longer count as a holder.
+    /// Pauses a process and removes it from the pool. The history records the time of the pause, since the process may
+    /// stop counting as a holder from then on.
     fn pause(&mut self, number: u32) -> (Process, PendingRequest) {
         self.record(number, Became::Stopped);
         let (mut process, request) = self.processes.remove(&number).expect("the process is running");
@@ -107,7 +111,8 @@ impl<'a> Pool<'a> {
         self.lines.push(ProcessEvent::new(self.t.clock().now(), number, became).into());
     }
 
-    /// Kills one holder and pauses another, until both of their slots have been granted again.
+    /// Kills one holder and pauses another. Waits until both of their slots have been granted again, and then resumes
+    /// the paused process.
     async fn fail_two_holders(&mut self) {
         let killed = self.next_grant(self.t.clock().now()).await;
         self.kill(killed.process());
@@ -124,7 +129,8 @@ impl<'a> Pool<'a> {
         self.processes.insert(paused.process(), (process, request));
     }
 
-    /// Returns the highest number of valid permits at any time, among the holds that lie within `period`.
+    /// Returns the highest number of permits that were valid at the same time. Only holds that begin and end within
+    /// `period` count.
     fn most_permits(&self, period: Range<BootTime>) -> usize {
         let history = History::new(self.lines.iter().cloned());
         let mut holds = Vec::from_iter(history.holds_by_lock().into_values().flatten());
@@ -148,13 +154,14 @@ async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
     while granted.len() < PERMITS {
         granted.push(pool.grant(recovered, |slot| !granted.contains(slot)).await.name);
     }
-    // A hold whose release is not known yet ends in the future.
-    let is_full = async {
+    // Wait until all permits have been held at the same time. The period ends now, which excludes holds whose release
+    // has not been recorded yet, because their end lies in the future.
+    let becomes_full = async {
         while pool.most_permits(recovered..t.clock().now()) < PERMITS {
             pool.next_grant(recovered).await;
         }
     };
-    let was_full = timeout(t.wait_limit(), is_full).await.is_ok();
+    let was_full = timeout(t.wait_limit(), becomes_full).await.is_ok();
     let running = Vec::from_iter(pool.processes.keys().copied());
     for number in running {
         pool.kill(number);
@@ -167,7 +174,8 @@ async fn twelve_processes_share_three_permits_while_holders_fail(t: &Trial) {
     ensure!(most <= PERMITS, "a semaphore with {PERMITS} permits had up to {most} valid ones");
     let violations = History::new(pool.lines).violations();
     ensure!(violations.is_empty(), "the history of a slot violates invariants:\n  {}", Violation::summary(&violations));
-    // Holds rarely overlap if a hand-off takes longer than a hold. The retry has longer holds.
+    // Holds rarely overlap if a hand-off takes longer than a hold. `too_slow` makes the suite retry the case with
+    // longer holds.
     if !was_full {
         too_slow("three permits were never held concurrently");
     }

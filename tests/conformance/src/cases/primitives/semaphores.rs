@@ -28,7 +28,8 @@ fn semaphore_of(t: &Trial, client: &LockClient, permits: usize) -> Semaphore {
     client.semaphore(t.name().as_str(), permits).ttl(t.long_ttl()).wait(t.wait_limit())
 }
 
-/// Acquires all permits of an unused semaphore, sorted by slot, and checks that there is no other one.
+/// Acquires all permits of an unused semaphore, and checks that no further permit is granted. Returns the permits,
+/// sorted by slot.
 async fn fill(t: &Trial, permits: usize) -> Vec<Permit> {
     let semaphores = [semaphore(t, permits), semaphore(t, permits)];
     let mut held = Vec::new();
@@ -47,6 +48,7 @@ async fn fill(t: &Trial, permits: usize) -> Vec<Permit> {
     held
 }
 
+/// The state of a semaphore's gate, which is the lock that its waiters queue for.
 #[derive(Clone, Copy, PartialEq)]
 enum Gate {
     Held,
@@ -104,7 +106,8 @@ async fn a_waiter_gets_the_slot_that_expires(t: &Trial) {
 }
 
 async fn a_new_caller_does_not_overtake_a_waiter(t: &Trial) {
-    // Holding the gate simulates a waiter that has not found the free slot yet.
+    // Waiters queue for a lock called the gate. Holding the gate simulates a waiter that has not found the free slot
+    // yet.
     let gate = t.client().lock(t.name_with("/gate")).ttl(t.long_ttl()).acquires().await;
     semaphore(t, 2).wait(t.ttl()).acquire().await.fails_with(ErrorKind::Timeout);
     gate.releases().await;

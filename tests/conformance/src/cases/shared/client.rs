@@ -17,12 +17,12 @@ cases! { "shared_client":
     a_set_can_have_shared_members since 4 needs Shared,
 }
 
-/// What the readers of a stream observe.
+/// The shared state of a stream of readers, which acquire and release the lock in a loop.
 #[derive(Default)]
 struct Stream {
     grants: AtomicUsize,
     has_writer: AtomicBool,
-    /// The grants that were requested while the writer was waiting.
+    /// The number of grants to readers that sent their request while the writer was already waiting.
     overtaking: AtomicUsize,
     is_stopped: AtomicBool,
 }
@@ -81,7 +81,8 @@ async fn a_writer_acquires_under_a_stream_of_readers(t: &Trial) {
 async fn waiting_readers_hold_the_lock_together_after_a_writer(t: &Trial) {
     let writer = t.lock().acquires().await;
     let [busy_client, other_client] = &[t.client(), t.client()];
-    // This is more readers than a client sends concurrent requests for.
+    // `busy_client` gets 20 readers, which exceeds the number of concurrent requests that a client sends for one lock's
+    // readers.
     let locks = (0..24).map(|number| t.lock_of(if number < 4 { other_client } else { busy_client }).shared());
     let readers = Vec::from_iter(locks.map(|lock| tokio::spawn(async move { lock.acquires().await })));
     sleep(t.ttl() / 4).await;

@@ -1,4 +1,4 @@
-//! Readers exclude writers and not each other, and each reader has its own grant.
+//! Readers exclude writers, but do not exclude each other. Each reader has its own grant.
 use std::sync::{Arc, Mutex};
 
 use lock_core::internal::lock;
@@ -64,12 +64,13 @@ async fn of_concurrent_claims_no_conflicting_two_are_granted(t: &Trial) {
         let grants = Arc::new(Mutex::new(Vec::new()));
         let claims = (0..8).map(|number| {
             let grants = Arc::clone(&grants);
-            let claim = clients[number % 3].sibling_for(&name);
-            let mut claim = if number % 4 == round { claim } else { claim.shared() };
+            let contender = clients[number % 3].sibling_for(&name);
+            let is_writer = number % 4 == round;
+            let mut contender = if is_writer { contender } else { contender.shared() };
             t.spawn_parallel(async move {
-                if matches!(claim.tries_to_acquire().await.response, Attempt::Granted(_)) {
+                if matches!(contender.tries_to_acquire().await.response, Attempt::Granted(_)) {
                     let mut modes = lock(&grants);
-                    modes.push(claim.claim().mode);
+                    modes.push(contender.claim().mode);
                     ensure!(modes.len() == 1 || !modes.contains(&Mode::Exclusive), "concurrent grants: {modes:?}");
                 }
             })
@@ -193,11 +194,11 @@ async fn tokens_increase_between_conflicting_grants(t: &Trial) {
     let (one, other) = (t.contender(), t.contender());
     let mut highest: Option<FencingToken> = None;
     // A round with zero readers has one writer instead.
-    for readers in [0, 2, 0, 0, 3, 0] {
+    for reader_count in [0, 2, 0, 0, 3, 0] {
         let earlier = highest;
         let mut holders =
-            Vec::from_iter([&one, &other, &one][..readers].iter().map(|client| client.sibling().shared()));
-        if readers == 0 {
+            Vec::from_iter([&one, &other, &one][..reader_count].iter().map(|client| client.sibling().shared()));
+        if reader_count == 0 {
             holders.push(other.sibling());
         }
         for holder in &mut holders {
@@ -205,7 +206,8 @@ async fn tokens_increase_between_conflicting_grants(t: &Trial) {
             ensure!(Some(token) > earlier, "{holder} was granted token {token} after a conflicting {earlier:?}");
             highest = highest.max(Some(token));
         }
-        // Release the highest token first, so that the backend cannot derive it from the last holder.
+        // Release the highest token first. That exposes a backend that derives the next token from the last holder to
+        // leave.
         holders.sort_by_key(|holder| holder.claim().token);
         for holder in holders.iter().rev() {
             holder.releases().await;

@@ -31,6 +31,7 @@ async fn readers(t: &Trial) -> Vec<Contender> {
     readers
 }
 
+/// Checks that the holders that `call` has returned match the `expected` contenders, in the same order.
 #[track_caller]
 fn check_shown(call: &str, shown: &[Holder], expected: &[Contender]) {
     let matches = |(shown, expected): (&Holder, &Contender)| {
@@ -56,6 +57,7 @@ async fn all_holders_are_shown_and_no_waiter(t: &Trial) {
     let backend = t.open();
     let check = async |expected: &[Contender]| {
         check_shown("holders", &backend.holders(t.name()).await.succeeds(), expected);
+        // `inspect` reports only the first holder, if there is one.
         check_shown("inspect", t.holder().await.as_slice(), &expected[..expected.len().min(1)]);
     };
     check(&[]).await;
@@ -93,6 +95,7 @@ async fn force_release_ends_all_readers_and_no_waiter(t: &Trial) {
 async fn force_release_with_a_token_ends_one_reader(t: &Trial) {
     let mut readers = readers(t).await;
     let mut writer = t.contender();
+    // Force-release the middle reader, then the first, then the last. Each index refers to the readers that remain.
     for index in [1, 0, 0] {
         writer.is_refused().await;
         let mut reader = readers.remove(index);

@@ -50,7 +50,8 @@ async fn a_writer_that_gives_up_leaves_no_trace(t: &Trial) {
     in_doubt.releases_if_held().await;
     reader.sibling().shared().acquires().await;
 
-    // It may not queue, so the core does not release it.
+    // This writer is not allowed to queue, so the core would not release it. Its refused attempt must leave nothing
+    // that blocks a reader.
     writer.sibling().is_refused().await;
     reader.sibling().shared().acquires().await;
 }
@@ -99,9 +100,11 @@ async fn a_queue_of_writer_reader_and_writer_drains(t: &Trial) {
     }
 }
 
-/// Refuses each waiter, and checks that after `event` each one is notified and granted the lock, which it keeps.
+/// Checks that each waiter is refused at first, and that after `event` each one is notified and granted the lock. The
+/// waiters do not release the lock.
 async fn are_notified_by(t: &Trial, waiters: Vec<Contender>, event: impl Future<Output = ()>) {
-    // Concurrently: nothing renews their entries in the queue, which a backend may drop after a few seconds.
+    // Send the first attempts concurrently, to save time. Nothing renews the waiters' queue entries, and a backend may
+    // drop them after a few seconds.
     let refusals = waiters.into_iter().map(|mut waiter| {
         tokio::spawn(async move {
             waiter.is_refused().await;
@@ -128,7 +131,7 @@ async fn are_notified_by(t: &Trial, waiters: Vec<Contender>, event: impl Future<
     t.join_all(waiting).await;
 }
 
-/// Returns readers of two clients, of which the last may not queue.
+/// Returns four readers on two clients. All but the last reader are allowed to queue.
 fn readers(t: &Trial) -> Vec<Contender> {
     let (one, other) = (t.contender(), t.contender());
     let readers = [one.sibling().queueing(), other.sibling().queueing(), one.sibling().queueing(), other];

@@ -1,4 +1,4 @@
-//! A deletion is conditional and atomic, and the versions from before it stay invalid.
+//! A deletion is conditional and atomic. The versions that a record had before its deletion never become valid again.
 use crate::Trial;
 use crate::store::client::describe;
 use crate::suite::case::cases;
@@ -23,7 +23,8 @@ async fn a_delete_with_a_stale_version_has_no_effect(t: &Trial) {
     deleter.reads(&key, None, "a delete with the current version must remove the record").await;
 }
 
-/// A store that compares the version and then deletes in a second request removes a write between the two.
+/// This case exposes a store that compares the version in one request and deletes in a second. Such a store also
+/// deletes a state that was written between the two requests.
 async fn a_racing_delete_does_not_remove_a_new_state(t: &Trial) {
     let deleter = t.store_client().await;
     let writer = t.store_client().await;
@@ -32,7 +33,7 @@ async fn a_racing_delete_does_not_remove_a_new_state(t: &Trial) {
         let created = deleter.writes(&key, None).await;
         let read = writer.read(&key).await.stored;
         let write = async {
-            // Every other write starts one request later.
+            // In every second round, an extra read delays the write by one request.
             if number % 2 == 1 {
                 writer.read(&key).await;
             }

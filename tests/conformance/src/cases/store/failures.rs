@@ -26,7 +26,8 @@ cases! { "store":
 
 const RULE: &str = "a failure must be an error, never a missing record or a conflict";
 
-/// Each response then meets both kinds of reset, even if a timer is late.
+/// A sweep alternates between two kinds of reset: with and without an outage after it. With this many rounds per
+/// delayed response, each response is hit by both kinds, even if a timer fires late.
 const ROUNDS_PER_DELAY: u32 = 5;
 
 async fn a_rejected_call_is_an_error(t: &Trial) {
@@ -74,7 +75,8 @@ async fn a_failed_listing_is_not_a_short_one(t: &Trial) {
     }
 }
 
-/// A write that is resent after its response was lost finds its own record, and reports a conflict.
+/// This case exposes a store that resends a write whose response was lost. The resent write would find the record that
+/// the first one stored, and report a conflict.
 async fn a_failed_write_is_not_resent_or_a_conflict(t: &Trial) {
     let direct = t.store_client().await;
     let (client, link) = t.store_client_over_link().await;
@@ -112,7 +114,8 @@ async fn a_failed_write_is_not_resent_or_a_conflict(t: &Trial) {
     }
 }
 
-/// A connection that is reused with a response outstanding returns that response to the next call.
+/// This case exposes a store that reuses a connection on which a response is still outstanding. The next call would
+/// receive that response.
 async fn a_dropped_call_does_not_affect_later_ones(t: &Trial) {
     let (client, link) = t.store_client_over_link().await;
     let [dropped, next] = [t.key("dropped"), t.key("next")];
@@ -131,15 +134,22 @@ async fn a_dropped_call_does_not_affect_later_ones(t: &Trial) {
     }
 }
 
-/// The connections die while they are idle, and during each request of the calls, which the client then drops.
+/// The connections die silently: first while they are idle, and in later rounds during each request of a call in turn.
+/// The client drops the interrupted calls.
 async fn a_dead_connection_does_not_block_later_calls(t: &Trial) {
     let (client, link) = t.store_client_over_link().await;
     let key = t.key("a");
     let state = client.writes(&key, None).await;
-    // The store's own timeout elapses first, if it has one.
+    // Each read below gets slightly longer than this timeout, so that the store's own timeout elapses first, if it has
+    // one.
     client.set_timeout(t.op_timeout());
-    let read = async || timeout(t.op_timeout() * 5 / 4, client.store.read(&key)).await.ok()?.ok();
-    // As many concurrent calls as a backend makes by default.
+    let read = async || match timeout(t.op_timeout() * 5 / 4, client.store.read(&key)).await {
+        Ok(Ok(snapshot)) => Some(snapshot),
+        // The read failed or timed out.
+        _ => None,
+    };
+    // Makes 32 concurrent reads, as many as a backend makes by default, and returns the snapshots of those that
+    // succeed.
     let reads = async || Vec::from_iter(join_all((0..32).map(|_| read())).await.into_iter().flatten());
     let mut sweep = Sweep::new(t, link, 2);
     while !sweep.is_done() {

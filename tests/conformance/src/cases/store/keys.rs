@@ -59,9 +59,9 @@ async fn ensure_separate(t: &Trial, keys: &[Key], rule: &str) {
     let client = t.store_client().await;
     let mut states = Vec::new();
     for key in keys {
-        let rule = format!("{rule}, but {key:?} existed before its creation");
-        client.reads(key, None, &rule).await;
-        states.push(client.tries_to_write(key, None).await.unwrap_or_else(|| bail!("{rule}")));
+        let message = format!("{rule}, but {key:?} existed before its creation");
+        client.reads(key, None, &message).await;
+        states.push(client.tries_to_write(key, None).await.unwrap_or_else(|| bail!("{message}")));
     }
     for (key, state) in keys.iter().zip(&states) {
         client.reads(key, Some(state), &format!("{rule}, but {key:?} has changed")).await;

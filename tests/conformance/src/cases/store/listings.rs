@@ -1,4 +1,4 @@
-//! A listing has every held lock or set watermark with its prefix.
+//! A listing contains every held lock, or every watermark that is set, whose name starts with the given prefix.
 use futures_util::{StreamExt, stream};
 use lock_record::{Key, Kind, Record};
 
@@ -16,7 +16,7 @@ cases! { "store":
     a_listing_has_the_unused_locks_to_delete since 8 needs Deletion,
 }
 
-/// Many services return at most 1,000 items per request.
+/// More than one page of a listing: many services return at most 1,000 items per request.
 const RECORDS: usize = 1050;
 
 const CONCURRENT_WRITES: usize = 8;
@@ -37,7 +37,8 @@ async fn a_listing_of_many_pages_is_complete(t: &Trial) {
     ensure!(missing == 0, "a listing must be complete, but it lacks {missing} of {RECORDS} held locks");
 }
 
-/// The suite's own cleanup would release so many locks too slowly. Errors here are irrelevant to the listing.
+/// Removes a held lock, because the suite's own cleanup would take too long for so many locks. It ignores errors, since
+/// they say nothing about the listing.
 async fn remove(client: &StoreClient, key: &Key, state: &State) {
     if client.store.properties().can_delete {
         let _ = client.store.delete(key, &state.version).await;
@@ -46,6 +47,7 @@ async fn remove(client: &StoreClient, key: &Key, state: &State) {
     }
 }
 
+/// Returns a record without holders.
 fn unused(client: &StoreClient, key: &Key) -> Record {
     let mut record = client.record(key);
     record.holders.clear();

@@ -20,7 +20,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Case> {
         deletions::CASES,
         watches::CASES,
         failures::CASES,
-        // Its last case restarts the service, and so waits for all others.
+        // This group comes last, because its last case restarts the service, and so waits for all other cases.
         writes::CASES,
     ];
     groups.into_iter().flatten()

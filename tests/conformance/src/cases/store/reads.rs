@@ -19,7 +19,9 @@ async fn a_read_returns_the_latest_write_of_any_client(t: &Trial) {
     for number in 0..10 {
         let key = t.key(number);
         let is_done = Cell::new(false);
-        // Whenever a write commits, a cache then has the previous state, or a read is in flight that others may join.
+        // Read continuously, to provoke stale reads. Whenever a write commits, a store with a cache then has the
+        // previous state cached. A store that merges concurrent reads may have an older read in flight, which a later
+        // read could join.
         let polls = async {
             while !is_done.get() {
                 reader.read(&key).await;

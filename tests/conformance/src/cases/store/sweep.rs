@@ -1,4 +1,4 @@
-//! Interrupts a call at each of its requests, without knowing how many it has.
+//! Interrupts a call at each of its requests in turn, without knowing how many requests the call makes.
 use std::pin::pin;
 use std::time::Duration;
 
@@ -8,13 +8,16 @@ use tokio::time::{sleep, timeout};
 use crate::Trial;
 use crate::suite::network::{Link, Network};
 
-/// Interrupts a call a little later in each round, until it completes first. Responses are delayed meanwhile, so that
-/// each request of the call is interrupted after the server has executed it.
+/// Interrupts a call a little later in each round, until the call completes before it can be interrupted. The link
+/// delays responses during the call, so that each request is interrupted after the server has executed it.
 pub(super) struct Sweep {
     pub(super) link: Link,
+    /// How long the link delays each response.
     delay: Duration,
+    /// How many rounds it takes to move the interruption later by one `delay`.
     rounds_per_delay: u32,
     round: u32,
+    /// The number of rounds in which the call succeeded before its interruption.
     completions: u32,
 }
 
@@ -23,12 +26,14 @@ impl Sweep {
         Self { link, delay: t.op_timeout() / 10, rounds_per_delay, round: 0, completions: 0 }
     }
 
-    /// One completion is not enough, since a call takes more requests on a new connection than on an old one.
+    /// Returns whether the call has completed in enough rounds. One completion is not enough: the call may have reused
+    /// a connection in that round, and it makes more requests on a new connection.
     pub(super) fn is_done(&self) -> bool {
         self.completions >= self.rounds_per_delay
     }
 
-    /// Drops `call` and returns `None` if the time of this round elapses first. It leaves the responses delayed.
+    /// Runs one round: delays the responses, and runs `call` until this round's time limit. If the limit elapses first,
+    /// it drops `call` and returns `None`. In both cases, the link still delays responses afterwards.
     pub(super) async fn delay_and_run<T>(&mut self, call: impl Future<Output = Result<T>>) -> Option<Result<T>> {
         self.link.set(Network::Slow(self.delay));
         let result = timeout(self.delay * self.round / self.rounds_per_delay, call).await.ok();
@@ -39,7 +44,8 @@ impl Sweep {
         result
     }
 
-    /// Resets the connections during `call`. In every other round, an immediate retry is refused too.
+    /// Runs one round, and resets the connections if `call` is still pending at the round's time limit. In every second
+    /// round, the link also refuses new connections for a moment, so that an immediate retry fails too.
     pub(super) async fn interrupt<T>(&mut self, call: impl Future<Output = Result<T>>) -> Result<T> {
         let mut call = pin!(call);
         if let Some(result) = self.delay_and_run(&mut call).await {

@@ -1,7 +1,8 @@
-//! The time is the server's, and within the declared margin.
+//! The time that a store reports comes from the server's clock, and is accurate to within the declared margin.
 //!
-//! A test's server usually shares its clock with the client, so the value alone does not show which one was read. The
-//! moment does: the server reads its clock after the request has arrived, and before the response leaves.
+//! In a test, the server and the client usually share one clock, so the value alone does not show which of them read
+//! it. The moment of the reading does show that: the server reads its clock after the request has arrived, and before
+//! the response leaves. The cases therefore delay requests and responses, and check where the reported time falls.
 use std::time::Duration;
 
 use lock_core::BootTime;
@@ -29,7 +30,8 @@ async fn the_time_of_a_read_is_the_servers(t: &Trial) {
     check.delay_response(read).await;
 }
 
-/// A response without a record often has no timestamp, and the first grant counts from this time.
+/// A service's response for a missing record often has no timestamp. The store must still report the server's time,
+/// because the TTL of a lock's first grant counts from that time.
 async fn the_time_for_a_missing_record_is_the_servers(t: &Trial) {
     let check = ClockCheck::new(t).await;
     let missing = t.key("missing");
@@ -37,7 +39,8 @@ async fn the_time_for_a_missing_record_is_the_servers(t: &Trial) {
     check.delay_response(read).await;
     let create = async |name: &str| check.delayed.writes(&t.key(name), None).await.time();
     if create("b").await.is_some() {
-        // The creation's time makes up for a read whose time is behind.
+        // This store returns a time when it creates a record. The first grant counts from that time if it is later than
+        // the read's, so the read's time is allowed to be behind. Check the creation's time instead.
         check.delay_request(async || create("c").await.unwrap_or_default()).await;
         check.delay_response(async || create("d").await.unwrap_or_default()).await;
     } else {
@@ -72,7 +75,10 @@ impl<'a> ClockCheck<'a> {
         Self { t, margin: direct.store.properties().margin(), direct, delayed, link }
     }
 
-    /// A client's clock shows a gap of at most the margin and one direct read.
+    /// Returns how long the link delays a request or a response.
+    ///
+    /// If a store reads the client's clock, the gap that `ensure_gap` sees is at most the margin plus the duration of
+    /// one direct read. The delay is well above that, so such a store fails.
     fn delay(&self) -> Duration {
         self.margin * 2 + self.t.ttl() * 2
     }
@@ -96,6 +102,8 @@ impl<'a> ClockCheck<'a> {
         self.ensure_gap("response", after.time.since(time), &after);
     }
 
+    /// Checks that `gap`, the difference between the times that the delayed call and the `direct` read reported,
+    /// includes the whole delay.
     fn ensure_gap(&self, what: &str, gap: Duration, direct: &Reading) {
         let delay = self.delay();
         ensure!(
@@ -109,7 +117,7 @@ impl<'a> ClockCheck<'a> {
     }
 }
 
-/// Finds a clock that is coarser than `Properties::clock_step`, is cached, or has the wrong unit.
+/// This case exposes a store whose time is coarser than `Properties::clock_step`, is cached, or has the wrong unit.
 async fn the_time_is_within_the_declared_margin(t: &Trial) {
     let client = t.store_client().await;
     client.writes(&t.key("a"), None).await;
@@ -135,7 +143,8 @@ async fn the_time_is_within_the_declared_margin(t: &Trial) {
     }
 }
 
-/// Returns by how much the server's measure of `duration` may differ. The contract allows for 0.2 % and 2 ms.
+/// Returns by how much the server's measurement of `duration` may differ from the client's. The contract allows 0.2 %
+/// plus 2 ms, in addition to the store's `margin`.
 fn tolerance(margin: Duration, duration: Duration) -> Duration {
     margin + duration / 500 + Duration::from_millis(2)
 }

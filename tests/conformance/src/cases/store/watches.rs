@@ -1,5 +1,7 @@
-//! The watch of a store with push notifications reports the latest state, and ends if it could miss that.
+//! If a store has push notifications, its watch reports a record's latest state. A watch that could miss a state must
+//! end its stream.
 use std::panic::Location;
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
@@ -29,8 +31,8 @@ async fn a_watch_reports_the_latest_state(t: &Trial) {
         [Watch::new(t, &watcher, &key, Watching::Turn).await, Watch::new(t, &watcher, &key, Watching::Grant).await];
     writer.writes(&t.key("a/b"), None).await;
     let mut state = None;
-    for (idle_time, writes) in [(None, 1), (None, 5), (Some(IDLE_TIME), 1)] {
-        sleep(idle_time.unwrap_or_default()).await;
+    for (idle_time, writes) in [(Duration::ZERO, 1), (Duration::ZERO, 5), (IDLE_TIME, 1)] {
+        sleep(idle_time).await;
         for _ in 0..writes {
             state = Some(writer.writes(&key, state.as_ref()).await);
         }
@@ -91,7 +93,7 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Returns `false` if the stream ends first.
+    /// Waits for a record that `is_expected` accepts, and returns `true`. Returns `false` if the stream ends first.
     async fn reports_or_ends(&mut self, what: &str, is_expected: impl Fn(&Record) -> bool) -> bool {
         let limit = self.t.wait_limit();
         let reported = async {
@@ -108,7 +110,8 @@ impl<'a> Watch<'a> {
     }
 }
 
-/// An overloaded server can cause this too, so the case is retried.
+/// Fails the case because a watch did not work. An overloaded server can cause that too, so the failure is
+/// `Unavailable`, which makes the suite retry the case.
 fn fail_as_unavailable(how: &str) -> ! {
     let message = format!("with Notice::Push, a watch must work on a healthy network, but {how}");
     fail_with_error(ErrorKind::Unavailable, Location::caller(), message)

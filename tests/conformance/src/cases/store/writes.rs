@@ -32,7 +32,8 @@ async fn a_creation_over_a_record_is_a_conflict(t: &Trial) {
     }
 }
 
-/// The states differ only in their nonces, so a version that is derived from the rest of the content fails too.
+/// The records that this case writes differ only in their nonces. The case therefore also exposes a store that derives
+/// its versions from the rest of the content.
 async fn a_write_with_a_stale_version_is_a_conflict(t: &Trial) {
     const RULE: &str = "a write with the version of an earlier state must be a conflict";
 
@@ -60,7 +61,8 @@ async fn racing_replacements_have_one_winner(t: &Trial) {
     race(t, "replacements", |_| t.key("a")).await;
 }
 
-/// In each race, all clients read the record, and then replace that state concurrently. A server may reject them all.
+/// In each race, all clients read the record, and then try to replace that state concurrently. At most one write may
+/// succeed, and a server is allowed to reject all writes of a race.
 async fn race(t: &Trial, what: &str, key_of: impl Fn(usize) -> Key) {
     let clients = join_all((0..RACERS).map(|_| t.store_client())).await;
     let mut has_winner = false;
@@ -68,12 +70,13 @@ async fn race(t: &Trial, what: &str, key_of: impl Fn(usize) -> Key) {
         let before = join_all(clients.iter().map(async |client| client.read(key).await.stored)).await;
         let writes = clients.iter().zip(&before).map(|(client, state)| client.races_to_write(key, state.as_ref()));
         let results = join_all(writes).await;
-        let is_known = results.iter().all(Result::is_ok);
-        // The first `flatten` skips the errors, and the second the conflicts.
-        let winners: Vec<State> = results.into_iter().flatten().flatten().collect();
+        let all_outcomes_are_known = results.iter().all(Result::is_ok);
+        let known_outcomes = results.into_iter().filter_map(Result::ok);
+        // The outcome of a conflict is `None`, which `flatten` skips.
+        let winners: Vec<State> = known_outcomes.flatten().collect();
         ensure!(winners.len() <= 1, "a write must be atomic, but {} concurrent {what} succeeded", winners.len());
         has_winner |= !winners.is_empty();
-        if is_known || !winners.is_empty() {
+        if all_outcomes_are_known || !winners.is_empty() {
             let expected = winners.first().or(before[0].as_ref());
             clients[0].reads(key, expected, "a write must be atomic, and have no effect after a conflict").await;
         }
