@@ -1,18 +1,20 @@
-//! Draws the throughput relative to the peers, as one panel of bars for each series.
+//! Draws fencelock's throughput relative to that of its peers, the other lock clients that it is compared with. Each
+//! series gets one panel of bars.
 use lock_matrix::Kind;
 use maud::{Markup, PreEscaped, html};
 
 use crate::peers;
 use crate::table::backend_name;
 
-/// All lengths are in pixels.
+// All lengths are in pixels.
 const LABELS_WIDTH: usize = 230;
 const PANEL_WIDTH: usize = 200;
 const ROW_HEIGHT: usize = 22;
 const HEADER_HEIGHT: usize = 46;
 
-/// The length of a bar whose ratio is 1. Bars end at `MAX_RATIO`.
+/// The length of a bar whose ratio is 1.
 const UNIT: f64 = 110.0;
+/// A higher ratio is drawn with the same length as this one.
 const MAX_RATIO: f64 = 1.4;
 
 const STYLE: &str = "svg { font: 12px system-ui, sans-serif; background: #fff; fill: #1f2328 } \
@@ -23,7 +25,7 @@ const STYLE: &str = "svg { font: 12px system-ui, sans-serif; background: #fff; f
 /// The results of one workload.
 pub(crate) struct Series {
     pub(crate) title: String,
-    /// One for each backend. `None` if it has no peer.
+    /// For each backend, its throughput divided by its peer's, or `None` if the backend has no peer.
     pub(crate) ratios: Vec<Option<f64>>,
 }
 

@@ -24,7 +24,8 @@ impl Client for LockClient {
     }
 }
 
-/// Returns the cycles per second of `tasks` tasks that each acquire and release their own lock for `length`.
+/// Runs `tasks` tasks for the duration `length`. Each task acquires and releases its own lock in a loop. Returns the
+/// total number of these cycles per second.
 pub(crate) async fn uncontended_rate(client: &Arc<dyn Client>, tasks: usize, length: Duration) -> f64 {
     let started = Instant::now();
     let mut running = JoinSet::new();
@@ -44,6 +45,6 @@ pub(crate) async fn uncontended_rate(client: &Arc<dyn Client>, tasks: usize, len
         });
     }
     let cycles: u32 = running.join_all().await.into_iter().sum();
-    // The time includes the last cycles, which end after the turn.
+    // Divide by the elapsed time instead of `length`, because each task's last cycle ends after `length` has passed.
     f64::from(cycles) / started.elapsed().as_secs_f64()
 }

@@ -84,7 +84,8 @@ async fn main() {
     }
     let backends = if arguments.backends.is_empty() { Kind::ALL.to_vec() } else { arguments.backends };
     let settings = Settings { backends, round_trip: arguments.round_trip, compaction: arguments.compaction };
-    let turns = |default: Duration| Turns { count: arguments.turns, length: arguments.turn.unwrap_or(default) };
+    let turns =
+        |default_length: Duration| Turns { count: arguments.turns, length: arguments.turn.unwrap_or(default_length) };
     let long_turns = turns(Duration::from_secs(4));
     let short_turns = turns(Duration::from_millis(500));
     let mut series = Vec::new();

@@ -23,7 +23,7 @@ impl Orders {
         Arc::new(Self { client, arrived: 0.into(), served: 0.into(), failed: 0.into() })
     }
 
-    /// Serves one order after another on each of `count` tasks, until the set is dropped.
+    /// Starts `count` tasks that each serve one order after another, until the returned set is dropped.
     pub(crate) fn start_workers(self: &Arc<Self>, count: u32) -> JoinSet<()> {
         let mut workers = JoinSet::new();
         for worker in 0..count {
@@ -32,7 +32,7 @@ impl Orders {
                 // Spread the workers' starts over one second.
                 sleep(Duration::from_secs(1) * worker / count).await;
                 loop {
-                    // On a separate task, the order completes even if the worker is aborted.
+                    // Serve the order on a separate task, so that it completes even if the worker is aborted.
                     tokio::spawn(Arc::clone(&orders).serve()).await.unwrap();
                 }
             });
@@ -40,7 +40,7 @@ impl Orders {
         workers
     }
 
-    /// Starts `rate` orders per second, however many are pending, until the set is dropped.
+    /// Starts `rate` orders per second, no matter how many are still pending, until the returned set is dropped.
     pub(crate) fn start_arrivals(self: &Arc<Self>, rate: f64) -> JoinSet<()> {
         let orders = Arc::clone(self);
         JoinSet::from_iter([async move {
@@ -54,7 +54,7 @@ impl Orders {
         }])
     }
 
-    /// Returns the orders served per second, in each of the next `seconds`.
+    /// Measures for `seconds` seconds, and returns the rate of served orders in each second.
     pub(crate) async fn throughput(&self, seconds: usize) -> Vec<f64> {
         let mut rates = Vec::new();
         for _ in 0..seconds {
@@ -75,12 +75,13 @@ impl Orders {
     async fn serve(self: Arc<Self>) {
         let number = self.arrived.fetch_add(1, Relaxed);
         let lock = self.client.lock(format!("orders/{number}")).wait(WAIT);
-        let result = async {
+        let hold_and_release = async {
             let guard = lock.await?;
             sleep(HOLD).await;
             guard.finish().await
         };
-        let counter = if result.await.is_ok() { &self.served } else { &self.failed };
+        let result = hold_and_release.await;
+        let counter = if result.is_ok() { &self.served } else { &self.failed };
         counter.fetch_add(1, Relaxed);
     }
 }

@@ -1,4 +1,5 @@
-//! Each service's own lock, or its best-known Rust client. None extends a lock or issues a fencing token.
+//! The peers that fencelock is compared with. A backend's peer is the service's built-in lock, or the best-known Rust
+//! lock client for that service. No peer extends a lock or issues a fencing token.
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
@@ -18,10 +19,10 @@ use zookeeper_client::{Acls, CreateMode, LockPrefix};
 use crate::client::{Client, Held};
 use crate::service::Service;
 
-/// fencelock's default.
+/// The same as fencelock's default TTL.
 const TTL: Duration = Duration::from_secs(30);
 
-/// As many as a fencelock client opens to MySQL.
+/// The same number of connections that a fencelock client opens to MySQL.
 const MYSQL_CONNECTIONS: usize = 4;
 
 /// Returns the name of a backend's peer, if it has one.
@@ -120,7 +121,7 @@ impl Client for zookeeper_client::Client {
             .unwrap();
         let held = self.lock(LockPrefix::new_curator(&path, "lock-").unwrap(), b"", options).await.unwrap();
         let held = held.into_owned();
-        // The recipe deletes its znode in the background.
+        // When the lock is dropped, zookeeper-client deletes its znode in the background.
         Box::pin(async move { drop(held) })
     }
 }
@@ -157,7 +158,8 @@ impl Client for AdvisoryLocks {
     }
 }
 
-/// MySQL's named locks. Each belongs to a connection, which its name selects.
+/// MySQL's named locks. A lock belongs to the connection that acquired it. The hash of the lock's name selects that
+/// connection.
 struct NamedLocks {
     connections: Vec<Arc<Mutex<MySqlConnection>>>,
     hasher: RandomState,

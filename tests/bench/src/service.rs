@@ -7,10 +7,10 @@ use lock_matrix::{Access, Deployment, Kind, Options};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// For this long after its start, a Redlock server's vote counts only if all servers agree.
+/// For this long after a Redlock server starts, its vote counts only if all servers agree.
 const REDLOCK_WARM_UP: Duration = Duration::from_secs(62);
 
-/// How many of etcd's revisions a compaction keeps. Watches that are being created need the latest ones.
+/// How many of etcd's latest revisions a compaction keeps. A watch that is still being created needs those revisions.
 const KEPT_REVISIONS: i64 = 200;
 
 pub(crate) struct Service {
@@ -21,7 +21,7 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// Starts three servers for Redlock, etcd and ZooKeeper, and one for the others.
+    /// Starts three servers if `kind` is Redlock, etcd or ZooKeeper, and one server for any other backend.
     pub(crate) async fn start(kind: Kind, round_trip: Option<Duration>, compaction_interval: Duration) -> Self {
         let settings: &[&str] = match kind {
             Kind::Etcd => &["--unsafe-no-fsync=false"],
@@ -44,8 +44,8 @@ impl Service {
         Self { access: deployment.access.clone(), deployment, _compaction: compaction }
     }
 
-    /// Connects all further clients to the same server of an etcd or ZooKeeper cluster. With few clients, the result
-    /// would otherwise depend on which of them happens to reach the leader.
+    /// Makes all clients that are created from now on connect to the same server of an etcd or ZooKeeper cluster. With
+    /// few clients, the result would otherwise depend on which client happens to connect to the leader.
     pub(crate) fn use_one_member(&mut self) {
         if matches!(self.deployment.kind, Kind::Etcd | Kind::ZooKeeper) {
             self.access.ports.truncate(1);
@@ -66,13 +66,14 @@ impl Service {
     }
 }
 
-/// Compacts etcd's history. Each read of a queue gets slower with every claim that has been in it.
+/// Compacts etcd's history at each `interval`. Without compaction, reading a lock's queue gets slower with every claim
+/// that has ever been in that queue.
 async fn compact(address: String, interval: Duration) {
     let mut keys = etcd_client::Client::connect([address], None).await.unwrap().kv_client();
     loop {
         sleep(interval).await;
         if let Ok(response) = keys.get("any", None).await {
-            // This fails if nothing has changed since the last time.
+            // Ignore the error: a compaction fails if nothing has changed since the previous one.
             let _ = keys.compact(response.header().unwrap().revision() - KEPT_REVISIONS, None).await;
         }
     }

@@ -1,4 +1,5 @@
-//! Lets candidates take turns, since the speed of a machine changes too much to compare separate runs.
+//! Lets the candidates of a comparison, such as fencelock and its peer, run in alternating turns. Separate runs cannot
+//! be compared, because the speed of a machine changes too much between them.
 use std::time::Duration;
 
 #[derive(Clone, Copy)]
@@ -8,10 +9,11 @@ pub(crate) struct Turns {
 }
 
 impl Turns {
-    /// Returns the results of each candidate, without those of a first round that warms up.
+    /// Runs rounds in which each candidate has one turn, and returns one list of results per candidate. The first round
+    /// is a warm-up, and its results are discarded.
     ///
-    /// Each round reverses the order, so that the state that a candidate leaves behind does not always affect the same
-    /// other one.
+    /// Each round reverses the order of the candidates. Otherwise the state that one candidate leaves behind would
+    /// always affect the same successor.
     pub(crate) async fn take<C, T>(self, candidates: &[C], run: impl AsyncFn(&C) -> T) -> Vec<Vec<T>> {
         let mut results = Vec::from_iter(candidates.iter().map(|_| Vec::new()));
         let mut order = Vec::from_iter(0..candidates.len());
@@ -28,12 +30,13 @@ impl Turns {
     }
 }
 
-/// Returns the median of the ratios within each round.
+/// Divides each value by the reference value of the same round, and returns the median of those ratios.
 pub(crate) fn ratio(values: &[f64], reference: &[f64]) -> f64 {
     median(values.iter().zip(reference).map(|(value, reference)| value / reference))
 }
 
-/// Returns the [`ratio`] of fencelock's rates, which come first, to its peer's. Returns `None` if there is no peer.
+/// Returns the [`ratio`] of fencelock's rates to its peer's, or `None` if there is no peer. `rates` has fencelock's
+/// rates first, and then the peer's.
 pub(crate) fn ratio_to_peer(rates: &[Vec<f64>]) -> Option<f64> {
     match rates {
         [fencelock, peer] => Some(ratio(fencelock, peer)),

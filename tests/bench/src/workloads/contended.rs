@@ -13,7 +13,7 @@ use crate::table::{milliseconds, number, print_head, print_row, side_by_side};
 use crate::turns::{Turns, median, ratio_to_peer};
 use crate::{peers, process};
 
-/// How long each holder sleeps. That takes about 2 ms on tokio's timer.
+/// How long each holder sleeps. With tokio's timer, this sleep actually takes about 2 ms.
 const HOLD: Duration = Duration::from_millis(1);
 
 /// What the clients of one candidate did in one turn.
@@ -41,21 +41,21 @@ pub(crate) async fn run(settings: &Settings, turns: Turns, clients: u16) -> Seri
             own_clients.push(Arc::new(service.builder().build()));
             peer_clients.extend(peers::connect(&service).await);
         }
-        let mut crowds = vec![own_clients];
+        let mut candidates = vec![own_clients];
         if !peer_clients.is_empty() {
-            crowds.push(peer_clients);
+            candidates.push(peer_clients);
         }
-        let results = turns.take(&crowds, async |crowd| compete(crowd, turns.length).await).await;
+        let results = turns.take(&candidates, async |crowd| compete(crowd, turns.length).await).await;
 
-        let rates = Vec::from_iter(results.iter().map(|turns| cycle_rates(turns)));
+        let rates = Vec::from_iter(results.iter().map(|candidate| cycle_rates(candidate)));
         let relative = ratio_to_peer(&rates);
         let cells = [
             peers::name(kind).unwrap_or("none").to_owned(),
-            side_by_side(&results, |turns| number(median(cycle_rates(turns)))),
+            side_by_side(&results, |candidate| number(median(cycle_rates(candidate)))),
             relative.map(|ratio| format!("{ratio:.2}")).unwrap_or_default(),
-            side_by_side(&results, |turns| format!("{} ms", number(median_hand_off_millis(turns)))),
-            side_by_side(&results, |turns| milliseconds(longest_wait(turns))),
-            side_by_side(&results, |turns| number(median_switches(turns))),
+            side_by_side(&results, |candidate| format!("{} ms", number(median_hand_off_millis(candidate)))),
+            side_by_side(&results, |candidate| milliseconds(longest_wait(candidate))),
+            side_by_side(&results, |candidate| number(median_switches(candidate))),
         ];
         print_row(kind, &cells);
         series.ratios.push(relative);
@@ -88,11 +88,12 @@ async fn compete(crowd: &[Arc<dyn Client>], length: Duration) -> Turn {
     let switches = process::thread_switches().saturating_sub(switches_before);
 
     let mut turn = std::mem::take(&mut *turn.lock().unwrap());
-    // After the end, the queue drains without new arrivals, which is not the steady state.
-    let in_time = turn.grants.iter().filter(|granted| **granted < end).count();
-    turn.cycles_per_second = in_time as f64 / length.as_secs_f64();
+    // Count only the grants before `end`. After `end`, the queue drains without new arrivals, which is not the steady
+    // state.
+    let grants_before_end = turn.grants.iter().filter(|granted| **granted < end).count();
+    turn.cycles_per_second = grants_before_end as f64 / length.as_secs_f64();
     turn.switches_per_cycle = switches as f64 / turn.grants.len() as f64;
-    turn.hand_offs.truncate(in_time.max(1));
+    turn.hand_offs.truncate(grants_before_end.max(1));
     turn
 }
 

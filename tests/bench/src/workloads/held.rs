@@ -1,4 +1,5 @@
-//! The cost of many held locks. The client is a child process, so that nothing else counts as its CPU time or memory.
+//! Measures the cost of many held locks. The client runs in a child process, so that the measured CPU time and memory
+//! are the client's alone.
 use std::env;
 use std::process::Stdio;
 use std::time::Duration;
@@ -22,13 +23,14 @@ const URL_VARIABLE: &str = "LOCK_BENCH_URL";
 
 const CONCURRENT_CALLS: usize = 256;
 
-/// The rate at which a client starts the watches of its held locks. The measurement begins when all have started.
+/// The rate at which a client starts the watches of its held locks. The measurement begins when all watches have
+/// started.
 const WATCHES_PER_SECOND: u32 = 2000;
 
 /// How long the CPU time is measured. With the default TTL, each lock is extended once in this time.
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// How long a server is paused after that.
+/// How long a server is paused after the CPU time has been measured.
 const PAUSE: Duration = Duration::from_millis(2500);
 
 pub(crate) async fn run(settings: &Settings) {
@@ -55,7 +57,8 @@ pub(crate) async fn run(settings: &Settings) {
     }
 }
 
-/// Holds the locks, and prints one line of cells before the pause and one after it. Panics if a lock is lost.
+/// Runs in the child process, and holds `locks` locks. It prints one line of table cells before the parent pauses the
+/// server, and another line afterwards. Panics if a lock is lost.
 pub(crate) async fn run_worker(locks: u32) {
     let client = LockConfig::from(&env::var(URL_VARIABLE).unwrap()).connect().await.unwrap();
     let baseline = memory("VmRSS");
@@ -64,18 +67,20 @@ pub(crate) async fn run_worker(locks: u32) {
     let started = Instant::now();
     let acquires = stream::iter(0..locks).map(|number| client.lock(format!("orders/{number}")).acquire());
     let guards: Vec<LockGuard> = acquires.buffer_unordered(CONCURRENT_CALLS).map(Result::unwrap).collect().await;
-    let acquire = started.elapsed().as_secs_f64();
+    let acquire_seconds = started.elapsed().as_secs_f64();
     sleep_until(started + Duration::from_secs(u64::from(locks / WATCHES_PER_SECOND))).await;
     sleep(WINDOW / 2).await;
 
     let before = cpu_time();
     sleep(WINDOW).await;
-    let cpu = (cpu_time() - before).div_duration_f64(WINDOW) * 100.0;
-    println!("{acquire:.1} s | {cpu:.1} % | {} KB", per_lock("VmRSS"));
+    let cpu_percent = (cpu_time() - before).div_duration_f64(WINDOW) * 100.0;
+    println!("{acquire_seconds:.1} s | {cpu_percent:.1} % | {} KB", per_lock("VmRSS"));
+    // The parent pauses the server during this sleep.
     sleep(WINDOW).await;
     let peak = per_lock("VmHWM");
 
-    // The service confirms that each lock is still held, which the lease alone does not show.
+    // Extend each lock, so that the service confirms that it is still held. The client's own view of the lease does not
+    // prove that.
     let checks = stream::iter(&guards).map(|guard| guard.extend(guard.ttl())).buffer_unordered(CONCURRENT_CALLS);
     checks.for_each(async |check| check.expect("a lock was lost")).await;
 

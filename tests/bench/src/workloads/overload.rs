@@ -1,4 +1,5 @@
-//! One busy client with default settings, under overload and after outages. It fails if a backend misses a limit.
+//! Measures one busy client with default settings, under overload and after outages. The workload panics if any
+//! backend's result is outside its limit.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,7 +61,7 @@ pub(crate) async fn run(settings: &Settings) {
     assert!(has_passed, "a backend has missed a limit");
 }
 
-/// Adds workers while that increases the throughput, and returns the highest.
+/// Adds workers as long as that increases the throughput, and returns the highest throughput.
 async fn capacity(orders: &Arc<Orders>) -> f64 {
     let mut capacity: f64 = 0.0;
     for count in [64, 256, 1024, 4096, 8192] {
@@ -79,7 +80,8 @@ async fn capacity(orders: &Arc<Orders>) -> f64 {
     capacity
 }
 
-/// The overload outlasts the TTL. It is measured from when the queue has stopped growing.
+/// Sends orders at twice the `capacity` for longer than the TTL, and checks what share of the capacity the client still
+/// serves. The first 20 s do not count, because the queue of orders is still growing.
 async fn overload(orders: &Arc<Orders>, capacity: f64) -> Checked {
     let guards = (0..HELD_LOCKS).map(|number| orders.client.lock(format!("held/{number}")).acquire());
     let guards = try_join_all(guards).await.unwrap();
@@ -92,8 +94,10 @@ async fn overload(orders: &Arc<Orders>, capacity: f64) -> Checked {
     Checked { cell: format!("{:.0} %", share * 100.0), has_passed: share >= 0.7 }
 }
 
-/// A client has recovered at the end of the first second in which it serves 90 % of the arrivals. That must also hold
-/// on average from 15 to 25 s.
+/// Measures how long the client takes to recover from an outage, while orders arrive at `rate`.
+///
+/// The client has recovered at the end of the first second in which it serves 90 % of that rate. It must also serve
+/// 90 % on average from 15 to 25 s after the outage.
 async fn recovery(orders: &Orders, rate: f64) -> Checked {
     let rates = orders.throughput(25).await;
     let share = mean(&rates[15..]) / rate;

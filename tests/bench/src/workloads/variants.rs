@@ -1,4 +1,5 @@
-//! How many times as long an uncontended cycle takes with an option, or with another kind of lock.
+//! Measures how much an option, or another kind of lock, slows down an uncontended cycle of acquire and release. Each
+//! result is a multiple of the time for a plain exclusive lock.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,7 +58,7 @@ impl Client for Semaphore {
     }
 }
 
-/// Acquires one shared lock, whatever the name.
+/// A client that always acquires the same shared lock, and ignores the name that it is given.
 struct Reader {
     lock: lock_core::Lock,
     _others: Vec<LockGuard>,

@@ -1,4 +1,5 @@
-//! How two client crates for ZooKeeper handle faults, which is the reason for the backend's choice.
+//! Compares how two client crates for ZooKeeper handle faults. The results explain which crate the ZooKeeper backend
+//! uses.
 use std::any::Any;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -34,7 +35,8 @@ enum Library {
 }
 
 impl Library {
-    /// Connects, creates the ephemeral znode `/mine`, and records the reports. Dropping the result drops the client.
+    /// Connects, creates the ephemeral znode `/mine`, and adds each session state that the client reports to `reports`.
+    /// Dropping the returned box drops the client.
     async fn open(self, address: String, reports: Reports) -> Box<dyn Any + Send> {
         match self {
             Self::ZookeeperAsync => open_async(address, reports).await,
@@ -146,10 +148,12 @@ async fn closed_port(library: Library) -> String {
     let before = cpu_time();
     let begin = clock.now();
     let result = timeout(LIMIT, library.open(port.address().to_string(), Reports::default())).await;
-    let after = clock.now().since(begin);
-    let result =
-        if result.is_ok() { format!("an error after {after:.1?}") } else { format!("nothing within {after:.1?}") };
-    format!("{result}, {:.2?} of CPU time", cpu_time() - before)
+    let elapsed = clock.now().since(begin);
+    // Nothing listens on the port, so `open` can only have returned because it failed to connect.
+    let has_returned = result.is_ok();
+    let outcome =
+        if has_returned { format!("an error after {elapsed:.1?}") } else { format!("nothing within {elapsed:.1?}") };
+    format!("{outcome}, {:.2?} of CPU time", cpu_time() - before)
 }
 
 async fn dropped(library: Library) -> String {
