@@ -1,4 +1,4 @@
-//! URLs and configuration files. Nothing here opens a connection.
+//! Fuzz targets for URLs and configuration files. Nothing here opens a connection.
 use lock_cli::fuzzing::parse_file;
 use lock_config::LockConfig;
 use lock_core::{ErrorKind, LockUrl};
@@ -7,7 +7,8 @@ const SECRET: &str = "Zq7Xw9Kv";
 
 /// Plants a secret at each place in `text` where a password would be.
 fn plant(text: &str) -> String {
-    // With a password file, a single word before the '@' is known to be a user.
+    // If a URL names a password file, the parser takes a single word before the '@' for a user name, which is not
+    // secret. Add a colon in that case, so that the secret is still in the password's position.
     let colon = if text.contains("_file") { ":" } else { "" };
     let mut text = text.replace(SECRET, "_").replace('@', &format!("{colon}{SECRET}@"));
     for separator in [',', ';', '?', '&'] {

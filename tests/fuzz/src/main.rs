@@ -1,4 +1,5 @@
-//! Runs the target in `LOCK_FUZZ_TARGET`: under libFuzzer if `scripts/fuzz` built it, or else on the given files.
+//! Runs the fuzz target that `LOCK_FUZZ_TARGET` names. If `scripts/fuzz` built this program, libFuzzer supplies the
+//! inputs. Otherwise the inputs are the files on the command line.
 #![cfg_attr(fuzzing, no_main)]
 
 fn check(input: &[u8]) {

@@ -1,4 +1,4 @@
-//! The stored records of each backend.
+//! Fuzz targets for the records that each backend stores.
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -24,7 +24,8 @@ fn check_holder(holder: &Holder) {
     }
 }
 
-/// Reads `input` as a Redis or Redlock value, as an etcd key, as the names of znodes, and as the value of either.
+/// Parses `input` in several ways: as a Redis or Redlock value, as the value of an etcd key or a znode, as an etcd key,
+/// and as the names of znodes.
 pub(crate) fn check_server_record(input: &[u8]) {
     check_holder(&StoredGrant::new(input, None).holder(name()));
     let text = String::from_utf8_lossy(input);
@@ -43,7 +44,8 @@ pub(crate) fn check_server_record(input: &[u8]) {
     assert!(ordered.iter().all(|node| zookeeper::owner(node).len() < node.len()));
 }
 
-/// Stores `body` with a valid checksum, and uses its lock. A call may fail, but must not reuse a fencing token.
+/// Stores `body` as a lock's record, with a valid checksum, and then calls the file backend on that lock. A call may
+/// fail, but must not reuse a fencing token.
 pub(crate) fn check_file_record(body: &[u8]) -> io::Result<()> {
     let temporary = tempfile::tempdir()?;
     let root = temporary.path().join("locks");
@@ -66,7 +68,8 @@ pub(crate) fn check_file_record(body: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// The checksum skips the digits after `held` and `lasts`.
+/// Returns `body` followed by its checksum line. Like the file backend, it leaves the one digit after `held` and the
+/// one after `lasts` out of the checksum.
 fn with_checksum(body: &[u8]) -> Vec<u8> {
     let is_covered = |at: &usize| !body[..*at].ends_with(b"\nheld ") && !body[..*at].ends_with(b"\nlasts ");
     let covered: Vec<u8> = (0..body.len()).filter(is_covered).map(|at| body[at]).collect();
