@@ -21,14 +21,16 @@ async fn main() -> anyhow::Result<()> {
         .with_client(client.clone(), async |client, request| client.send(request).await)?;
     let locks = LockClient::new(KubernetesBackend::new(config));
 
-    // The closure runs while this replica leads. If the lease is lost, it is cancelled and the replica waits again.
+    // The closure runs while this replica leads. If the lease is lost, the election cancels the closure, and the
+    // replica waits to be elected again.
     let maps = Api::<ConfigMap>::default_namespaced(client);
     let campaign = locks.election(NAME).campaign_with(async move |lease| lead(&maps, &lease).await);
     let result = tokio::select! {
         result = campaign => result.map(drop),
         _ = terminate.recv() => Ok(()),
     };
-    // This releases the Lease, so that the next leader does not have to wait for it to expire.
+    // Closing the client releases the lock's Lease object, so that the next leader does not have to wait for it to
+    // expire.
     locks.close(Duration::from_secs(5)).await;
     Ok(result?)
 }
