@@ -5,7 +5,7 @@ use fencelock::Lease;
 use lock_fence::SqlFence;
 use sqlx::PgPool;
 
-/// The leader's loop. The election cancels it when the lease is lost, or the instance resigns.
+/// The leader's loop. The election cancels this loop when the lease is lost or when the instance resigns.
 pub async fn lead(database: &PgPool, lease: &Lease) {
     tracing::info!("leading in term {}", lease.token());
     loop {
@@ -16,7 +16,8 @@ pub async fn lead(database: &PgPool, lease: &Lease) {
     }
 }
 
-/// The fence keeps a former leader from overwriting the figure of its successor.
+/// Recomputes the dashboard's revenue. The fence keeps a former leader from overwriting the value that its successor
+/// has written.
 async fn update_dashboard(database: &PgPool, lease: &Lease) -> anyhow::Result<()> {
     let fence = SqlFence::enter_for_lock(database, "fences", lease).await?;
     let mut transaction = fence.write(database.begin_with(crate::orders::BEGIN).await?).await?;
@@ -25,7 +26,7 @@ async fn update_dashboard(database: &PgPool, lease: &Lease) -> anyhow::Result<()
     Ok(transaction.commit().await?)
 }
 
-/// The periodic job. If it fails, the loop logs its error.
+/// The periodic job. If it fails, `run_until_stopped` logs the error.
 pub async fn write_report(database: &PgPool) -> sqlx::Result<()> {
     let insert = "INSERT INTO reports SELECT now(), coalesce(sum(total), 0) FROM orders";
     sqlx::query(insert).execute(database).await.map(drop)

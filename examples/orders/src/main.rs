@@ -1,4 +1,4 @@
-//! An order service of which any number of instances can run. Start it with the path of its configuration file.
+//! An order service that can run as any number of instances. Start it with the path of its configuration file.
 mod background;
 mod orders;
 
@@ -25,17 +25,19 @@ struct Config {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let config = read_config(&std::env::args().nth(1).context("usage: order-service CONFIG")?)?;
-    // Parsed before logging starts, because sqlx logs the value of an unknown URL parameter, which may be a password.
+    // Parse the database URL before logging starts. sqlx logs the value of any unknown URL parameter, and that value
+    // may be a password.
     let options = config.database.parse().context("invalid database URL")?;
     tracing_subscriber::fmt().init();
 
-    // The recorder comes first, because a client registers its metrics when it connects.
+    // Install the metrics recorder before the lock client connects, because the client registers its metrics at that
+    // point.
     PrometheusBuilder::new().with_http_listener(config.metrics).install().context("cannot serve the metrics")?;
     let locks = config.locks.connect().await?;
     let pool = PgPoolOptions::new().acquire_timeout(Duration::from_secs(5));
     let database = pool.connect_with(options).await.context("cannot connect to the database")?;
 
-    // Concurrent `CREATE TABLE IF NOT EXISTS` statements can fail.
+    // Create the tables under a lock, because concurrent `CREATE TABLE IF NOT EXISTS` statements can fail.
     let schema = locks.lock("schema").wait(Duration::from_secs(60));
     schema.run(|_lease| sqlx::raw_sql(include_str!("schema.sql")).execute(&database)).await??;
 
@@ -51,7 +53,8 @@ async fn main() -> anyhow::Result<()> {
     let election = locks.election("dashboard");
     let report = locks.lock("report").every(Duration::from_secs(config.report_seconds));
 
-    // To spawn these instead, write `async move` and give each closure its own clone of the pool.
+    // The server, the election and the report all run on this task. To spawn them as separate tasks instead, write
+    // `async move` and give each closure its own clone of the database pool.
     let work = async {
         tokio::try_join!(
             async { Ok(server.await) },
@@ -59,6 +62,7 @@ async fn main() -> anyhow::Result<()> {
             report.run_until_stopped(async |_lease| background::write_report(&database).await),
         )
     };
+    // After a signal, this tells all three to stop. It completes only if `work` has not finished 10 s later.
     let shutdown = async {
         tokio::select! { _ = terminate.recv() => {}, _ = interrupt.recv() => {} }
         drop(stop_server);
@@ -79,7 +83,8 @@ async fn main() -> anyhow::Result<()> {
 
 fn read_config(path: &str) -> anyhow::Result<Config> {
     let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
-    // The whole error would quote the file, with its passwords.
+    // The parser's full error would quote the file, which may contain passwords. So report only the line number, and
+    // the message up to its first quoted value.
     toml::from_str(&text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);
         let line = text[..offset].split('\n').count();

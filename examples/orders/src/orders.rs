@@ -10,7 +10,8 @@ use fencelock::{ErrorKind, LockClient};
 use lock_fence::SqlFence;
 use sqlx::PgPool;
 
-/// Without the timeout, an instance that is paused inside a transaction would block the next holder until it resumes.
+/// Begins a transaction that the server aborts if it is idle for 5 s. Without that timeout, an instance that is paused
+/// inside a transaction would block the lock's next holder until the paused instance resumes.
 pub const BEGIN: &str = "BEGIN; SET LOCAL idle_in_transaction_session_timeout = '5s'";
 
 #[derive(Clone)]
@@ -28,8 +29,11 @@ async fn add_item(
     State(AppState { locks, database }): State<AppState>,
     Path((id, item)): Path<(i64, i32)>,
 ) -> Result<String, Error> {
-    // Dropping the guard releases the lock. `finish` or `run` could report a loss after the commit, although the fence
-    // has accepted the write, and the caller would then add the item twice. `max_hold` frees the order if a call hangs.
+    // This handler releases the lock by dropping the guard, and deliberately uses neither `finish` nor `run`. Those two
+    // could report a lost lock after the commit, although the fence has accepted the write. The HTTP client would then
+    // retry, and add the item twice.
+    //
+    // `max_hold` ends the lease if a call below hangs, so that the order does not stay locked.
     let guard = locks.lock(format!("orders/{id}")).max_hold(Duration::from_secs(30)).acquire().await?;
     let fence = SqlFence::enter_for_lock(&database, "fences", &guard).await?;
 
@@ -38,7 +42,7 @@ async fn add_item(
     let total: i64 = select.fetch_optional(&mut *snapshot).await?.unwrap_or(0);
     snapshot.commit().await?;
 
-    // Stands in for a call to another service, which is too slow to be inside a transaction.
+    // This query stands in for a call to another service. Such a call is too slow to make inside a transaction.
     let select = sqlx::query_scalar("SELECT price FROM prices WHERE item = $1").bind(item);
     let price: i64 = select.fetch_optional(&database).await?.ok_or(Error::UnknownItem)?;
 
@@ -64,7 +68,7 @@ enum Error {
 }
 
 impl IntoResponse for Error {
-    /// After each status but 500, the order is unchanged.
+    /// Any status other than 500 means that the order is unchanged.
     fn into_response(self) -> Response {
         let status = match &self {
             Self::UnknownItem => StatusCode::NOT_FOUND,
