@@ -12,7 +12,8 @@ use tokio::sync::Semaphore;
 
 const MAX_CONNECTIONS: usize = 8;
 
-/// One client of the table. It does not use sqlx's pool, which waits for a dead connection after a dropped call.
+/// One client of the table. It manages its own connections instead of using sqlx's pool, because after a dropped call
+/// that pool waits for the call's connection even if it is dead.
 pub struct PgTable {
     options: PgConnectOptions,
     permits: Semaphore,
@@ -28,20 +29,22 @@ impl PgTable {
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
         let database = settings.path().trim_start_matches('/');
-        let ([host], false) = (settings.hosts(), database.is_empty()) else {
-            return Err(settings.invalid("expected pgtable://HOST/DATABASE"));
+        let host = match settings.hosts() {
+            [host] if !database.is_empty() => host,
+            _ => return Err(settings.invalid("expected pgtable://HOST/DATABASE")),
         };
         let mut options = PgConnectOptions::new_without_pgpass().host(host.name()).port(host.port().unwrap_or(5432));
         options = options.database(database).username(settings.user().unwrap_or("postgres"));
         if let Some(password) = settings.password() {
             options = options.password(password.expose());
         }
-        // It rejects any part of the URL that was not read.
+        // `finish` rejects any part of the URL that was not read.
         settings.finish()?;
         Ok(Self { options, permits: Semaphore::new(MAX_CONNECTIONS), idle: Mutex::default() })
     }
 
-    /// Reuses a connection only after a success. A call that fails or is dropped closes its own.
+    /// Runs `query`, and keeps the connection for reuse only if the query succeeds. If the call fails or is dropped,
+    /// its connection is closed.
     async fn fetch(&self, query: Query<'_, Postgres, PgArguments>) -> Result<Vec<PgRow>> {
         let _permit = self.permits.acquire().await.expect("it is never closed");
         let idle = self.idle.lock().expect("no holder panics").pop();
@@ -96,7 +99,7 @@ impl Store for PgTable {
     }
 }
 
-// The options have the password.
+// `Debug` is not derived, because `options` contains the password.
 impl fmt::Debug for PgTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PgTable").field("host", &self.options.get_host()).finish_non_exhaustive()
@@ -107,12 +110,13 @@ fn time(row: &PgRow) -> ServerTime {
     ServerTime::from_micros(row.get::<i64, _>("micros") as u64)
 }
 
-/// Without a record, the join has one row with only the time.
+/// Returns the record in `row`, if any. When no record matches, the join still returns one row, with only the time.
 fn decode(row: &PgRow) -> Option<Stored<String>> {
     Some(Stored::new(row.get::<Option<String>, _>("version")?, Record::decode(row.get("record"))))
 }
 
-/// A retry cannot fix wrong credentials, or a missing database, table or permission.
+/// Returns `Denied` for the errors that a retry cannot fix: wrong credentials (SQLSTATE class 28), a missing database
+/// (3D), or a missing table or permission (42). Any other error is `Unavailable`.
 fn classify(error: sqlx::Error) -> Error {
     let code = error.as_database_error().and_then(|error| error.code()).unwrap_or_default();
     let kind =

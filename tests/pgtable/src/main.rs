@@ -7,7 +7,7 @@ use lock_record::RecordBackend;
 
 fn main() -> ExitCode {
     let mut properties = SchemeProperties::default();
-    // More concurrent cases of `lockctl conformance` would exceed PostgreSQL's default of 100 connections.
+    // `lockctl conformance` runs two cases at a time. More would exceed PostgreSQL's default limit of 100 connections.
     properties.parallelism = Some(2);
     let scheme = Scheme::new("pgtable", |url| PgTable::from_url(url).map(RecordBackend::<PgTable>::new))
         .with_about("a PostgreSQL table")
