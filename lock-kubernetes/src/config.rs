@@ -12,7 +12,7 @@ use crate::access::{Security, Source};
 use crate::api::{ExternalClient, Transport};
 use crate::names::is_dns_label;
 
-/// Completes a sentence that starts with the name of a setter.
+/// The error message for a setter that conflicts with `with_client`. The setter's name is prepended to it.
 const CLIENT_CONFLICT: &str = "and with_client cannot be combined; configure the application's client instead";
 
 /// The cluster and namespace of a [`KubernetesBackend`](crate::KubernetesBackend), and its options.
@@ -61,8 +61,9 @@ impl KubernetesConfig {
     /// Requires TLS, and replaces all TLS options of the URL. If `tls` has no CA file and the URL has no `server`, the
     /// client trusts the CA of the pod's service account.
     ///
-    /// With a kubeconfig, a `server` with `http://`, or an earlier [`with_client`](Self::with_client), each call of the
-    /// backend fails with [`InvalidConfig`](ErrorKind::InvalidConfig).
+    /// This setter conflicts with a kubeconfig, with an `http://` server, and with an earlier call of
+    /// [`with_client`](Self::with_client). After such a conflict, each call of the backend fails with
+    /// [`InvalidConfig`](ErrorKind::InvalidConfig).
     ///
     /// URL: the options `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
     #[must_use]
@@ -72,21 +73,24 @@ impl KubernetesConfig {
 
     /// Authenticates with the bearer token `password`, instead of the token from the URL or of the pod.
     ///
-    /// The token itself identifies the user, so `user` can be empty. It is neither sent nor compared with the token's
-    /// user, and causes no impersonation. If the client also has a certificate, the API server may use that instead.
+    /// The token itself identifies the user, so `user` can be empty. `user` is neither sent nor compared with the
+    /// token's user, and causes no impersonation. If the client also has a certificate, the API server may authenticate
+    /// the client by that certificate instead.
     ///
-    /// With a kubeconfig, a `server` with `http://`, or an earlier [`with_client`](Self::with_client), each call of the
-    /// backend fails with [`InvalidConfig`](ErrorKind::InvalidConfig).
+    /// This setter conflicts with a kubeconfig, with an `http://` server, and with an earlier call of
+    /// [`with_client`](Self::with_client). After such a conflict, each call of the backend fails with
+    /// [`InvalidConfig`](ErrorKind::InvalidConfig).
     ///
     /// URL: `:TOKEN@`, or the option `password_file`.
     #[must_use]
     pub fn with_login(self, user: impl Into<String>, password: Password) -> Self {
-        // The parameter gives this setter the same signature on every backend.
+        // `user` exists only so that this setter has the same signature on every backend.
         let _ = user;
         self.apply_setter("with_login", |security| security.token = Some(password))
     }
 
-    /// Applies `change` to the built-in client. A setter returns no error, so a conflict makes the transport invalid.
+    /// Applies `change` to the settings of the built-in client. A setter cannot return an error, so a conflict is
+    /// stored as `Transport::Invalid`, and each request reports it.
     fn apply_setter(mut self, setter: &'static str, change: impl FnOnce(&mut Security)) -> Self {
         self.last_setter = Some(setter);
         let security = match &mut self.transport {
@@ -103,11 +107,12 @@ impl KubernetesConfig {
 
     /// Sends all requests with the application's own client, such as a `kube::Client` of any version.
     ///
-    /// `send` receives a clone of `client`, and a request of `http` 1 whose URI has only a path and a query. It adds
-    /// the server and the credentials, and may retry. Its errors are logged, so they must contain no secret.
+    /// `send` receives a clone of `client` and a request. The request has the type of version 1 of the `http` crate,
+    /// and its URI has only a path and a query. `send` must add the server and the credentials, and may retry. The
+    /// errors that it returns are logged, so they must contain no secret.
     ///
-    /// A `kube::Client` runs on the runtime that has created it, so locks are not extended while that is blocked. The
-    /// repository has a complete program in `examples/operator`.
+    /// A `kube::Client` runs on the runtime that has created it, so locks are not extended while that runtime is
+    /// blocked. The repository has a complete program in `examples/operator`.
     ///
     /// ```
     /// # use lock_kubernetes::{KubernetesBackend, KubernetesConfig};
@@ -126,8 +131,8 @@ impl KubernetesConfig {
     ///
     /// # Errors
     ///
-    /// [`InvalidConfig`](ErrorKind::InvalidConfig) if the URL has credentials or another option than `clock_skew`, or
-    /// after [`with_tls`](Self::with_tls) or [`with_login`](Self::with_login).
+    /// [`InvalidConfig`](ErrorKind::InvalidConfig) if the URL has credentials or any option other than `clock_skew`, or
+    /// if [`with_tls`](Self::with_tls) or [`with_login`](Self::with_login) was called before.
     pub fn with_client<C, Q, F, B, E>(
         self,
         client: C,
@@ -153,7 +158,8 @@ impl KubernetesConfig {
 }
 
 fn source(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Source> {
-    // An unset variable in a template must not select another cluster.
+    // An empty value may come from an unset variable in a template. Reject it, since falling back to the default could
+    // select another cluster.
     if url.options().any(|(name, value)| ["context", "kubeconfig"].contains(&name) && value.is_empty()) {
         return Err(settings.invalid("context and kubeconfig must not be empty"));
     }

@@ -1,4 +1,5 @@
-//! The namespace of the Leases. A read in a missing namespace looks like a missing Lease, so it is checked separately.
+//! The namespace of the Leases. A read gets the same response for a missing namespace as for a missing Lease, so the
+//! namespace needs a separate check.
 use hyper::{Method, StatusCode};
 use lock_core::Result;
 use serde_json::json;
@@ -8,8 +9,9 @@ use crate::api::{ApiClient, Request, Response};
 
 pub(crate) struct Namespace {
     pub(crate) name: String,
-    /// The path of its Leases.
+    /// The API path of the namespace's Leases.
     pub(crate) leases: String,
+    /// Set once the namespace is known or assumed to exist.
     checked: OnceCell<()>,
 }
 
@@ -19,7 +21,8 @@ impl Namespace {
         Self { name: name.to_owned(), leases, checked: OnceCell::new() }
     }
 
-    /// Simulates the creation of a Lease. Unlike a read of the namespace, that needs no further permission.
+    /// Creates a Lease as a dry run, which shows whether the namespace exists. A read of the namespace would show that
+    /// too, but needs a permission that locks do not need.
     pub(crate) async fn try_creation(&self, api: &ApiClient) -> Result<Response> {
         let lease = json!({ "metadata": { "generateName": "fencelock.trial-" } });
         let request = Request::new(Method::POST, format!("{}?dryRun=All", self.leases), &lease);
@@ -35,8 +38,8 @@ impl Namespace {
         let check = async || {
             let mut response = self.try_creation(api).await?;
             if response.status == StatusCode::FORBIDDEN {
-                // If this is forbidden too, the namespace is assumed to exist: the permission to read its Leases
-                // usually comes from a RoleBinding in it.
+                // Read the namespace instead. If that is forbidden too, assume that the namespace exists: the
+                // permission to read Leases usually comes from a RoleBinding inside the namespace.
                 response = api.send_authenticated(&Request::get(format!("/api/v1/namespaces/{}", self.name))).await?;
             }
             let is_inconclusive = !response.status.is_success() && response.error().is_retryable();

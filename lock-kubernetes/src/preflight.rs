@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::api::{ApiClient, Request};
 use crate::namespace::Namespace;
 
-/// A verb of the Role for Leases.
+/// An operation on Leases that the user's Role should permit.
 struct Verb {
     name: &'static str,
     /// The consequence of a missing permission, or `None` if no lock works without it.
@@ -29,7 +29,8 @@ const VERBS: [Verb; 6] = [
     Verb { name: "delete", if_missing: Some("one Lease remains for each lock name") },
 ];
 
-/// Checks the connection and the namespace, normally with one request. It fails only if no lock could be acquired.
+/// Checks the connection and the namespace, normally with one request. The check fails only for a problem that would
+/// prevent the client from acquiring any lock.
 pub(crate) async fn check(api: &ApiClient, namespace: &Namespace) -> Result<Vec<Finding>> {
     let creation = namespace.try_creation(api).await?;
     let mut findings = api.findings();
@@ -38,7 +39,7 @@ pub(crate) async fn check(api: &ApiClient, namespace: &Namespace) -> Result<Vec<
     } else if creation.status == StatusCode::FORBIDDEN {
         findings.extend(missing_permissions(api, &namespace.name).await);
     } else if let Err(error) = creation.into_object("Lease") {
-        // A denial may concern only the test Lease, as that of a webhook that does not support a dry run.
+        // Ignore a denial, since it may apply only to the dry run. For example, a webhook may not support dry runs.
         if error.kind() != ErrorKind::Denied {
             return Err(error);
         }
@@ -46,8 +47,10 @@ pub(crate) async fn check(api: &ApiClient, namespace: &Namespace) -> Result<Vec<
     Ok(findings)
 }
 
-/// Returns a refusal if the reviews show that the user cannot update any Lease. A Role with `resourceNames` or an
-/// admission policy can deny the test Lease, and still permit locks.
+/// Returns a refusal if the server's permission reviews show that the user cannot update any Lease.
+///
+/// A denied dry run does not prove that by itself. A Role with `resourceNames`, or an admission policy, can deny the
+/// dry run and still permit locks.
 async fn missing_permissions(api: &ApiClient, namespace: &str) -> Option<Finding> {
     let rules = update_rules(api, namespace).await.ok()?;
     if !rules.is_empty() {
@@ -95,7 +98,8 @@ pub(crate) async fn permissions(api: &ApiClient, namespace: &str) -> Result<Vec<
     Ok(vec![Finding::refused("rights", error, "check that the namespace exists, and its Role and RoleBinding")])
 }
 
-/// Returns the verbs that the user may not apply to every Lease of the namespace.
+/// Returns the verbs for which the user has no namespace-wide permission. A permission that is limited to certain
+/// Leases does not count.
 async fn missing_verbs(api: &ApiClient, namespace: &str) -> Result<Vec<Verb>> {
     let reviews = VERBS.map(|verb| {
         let access =
@@ -126,7 +130,7 @@ fn covers(list: &Value, item: &str) -> bool {
     list.as_array().is_some_and(|entries| entries.iter().any(|entry| entry == item || entry == "*"))
 }
 
-/// Every authenticated user may request a review of its own permissions.
+/// Requests a review of the user's own permissions, and returns its `status`. Every authenticated user may do that.
 async fn review(api: &ApiClient, kind: &str, spec: Value) -> Result<Value> {
     let path = format!("/apis/authorization.k8s.io/v1/{}s", kind.to_ascii_lowercase());
     let response = api.send(&Request::new(Method::POST, path, &json!({ "spec": spec }))).await?;

@@ -46,7 +46,8 @@ impl LeaseStore {
         format!("{}/{}", self.namespace.leases, lease_name(key))
     }
 
-    /// Sends a request for the Lease of `key`. A user cannot guess a derived name, so a denial says what to permit.
+    /// Sends a request for the Lease of `key`. If RBAC denies the request, the error names the Lease to add to the
+    /// Role, since a user cannot guess a derived name.
     async fn send_for(&self, key: &Key, request: &Request) -> Result<Response> {
         let response = self.api.send(request).await?;
         if response.lacks_permission() {
@@ -68,7 +69,8 @@ impl Store for LeaseStore {
     fn properties(&self) -> Properties {
         let assumption = "no restore or other program deletes or overwrites a held Lease, and the wall clocks of the \
                           API servers agree within clock_skew and do not jump forward";
-        // The default number of holders fits in an object's 256 KiB of annotations.
+        // `Properties::new` sets a default limit on the number of holders. A record with that many fits in the 256 KiB
+        // that Kubernetes allows for an object's annotations, so the limit is left unchanged.
         let mut properties = Properties::new(assumption, Duration::from_secs(1));
         properties.clock_skew = self.config.clock_skew;
         properties.tokens = TokenSource::Revision;
@@ -114,7 +116,8 @@ impl Store for LeaseStore {
 
         let time = response.time();
         let mut stored = self.parse(Some(key), response.into_object("Lease")?)?;
-        if !stored.record.as_ref().is_ok_and(|returned| is_intact(record, returned)) {
+        let is_stored_as_sent = stored.record.as_ref().is_ok_and(|returned| is_intact(record, returned));
+        if !is_stored_as_sent {
             let message = "the API server has changed the Lease; exempt it from mutating admission webhooks";
             return Err(Error::new(ErrorKind::Denied, message).with_possible_effect());
         }
@@ -128,7 +131,7 @@ impl Store for LeaseStore {
         let path =
             format!("{}?labelSelector={KIND_LABEL}%3D{}&limit={PAGE_SIZE}", self.namespace.leases, kind.as_str());
         let mut response = self.api.send(&Request::get(&path)).await?;
-        // All pages show the state at the time of the first.
+        // All pages show the state at the time of the first page.
         let now = response.time();
         let mut records = Vec::new();
         loop {
@@ -198,8 +201,10 @@ impl Store for LeaseStore {
     }
 }
 
-/// Returns whether the server has stored a record as it was sent. The `spec` should name another holder than the record
-/// exactly if the write has kept a foreign one.
+/// Returns whether the server has stored a record as it was sent.
+///
+/// `is_overwritten` means that the `spec` names a different holder than the record does. That is expected if, and only
+/// if, the write has left a foreign holder in the `spec`.
 fn is_intact(sent: &Record, returned: &Record) -> bool {
     let has_foreign_holder = sent.foreign.is_some();
     returned.nonce == sent.nonce && returned.is_overwritten == has_foreign_holder

@@ -1,7 +1,8 @@
 //! Shares watch requests among a client's subscribers.
 //!
-//! The first few Leases get a request each, which also works for a foreign Lease and under `resourceNames`, and
-//! receives no other lock's events. Since each needs a connection, all further Leases share one request for the whole
+//! Each of the first few Leases gets its own watch request, which selects the Lease by name. Such a watch receives no
+//! events of other locks. It also works for a Lease that another library has created, and with a Role that has
+//! `resourceNames`. But each request needs a connection, so all further Leases share one request for the whole
 //! namespace.
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -20,18 +21,20 @@ use crate::lease::{KIND_LABEL, Lease};
 
 const MAX_NAMED_WATCHES: usize = 8;
 
-/// How often a watch without subscribers is closed. A waiter subscribes again after each hint.
+/// How often a watch checks for subscribers, and ends if it has none. It does not end with its last subscriber, because
+/// a waiter subscribes again after each hint.
 const IDLE_CHECK: Duration = Duration::from_secs(10);
 
-/// A server that ends each watch immediately gets at most one request in this time.
+/// The minimum time between two requests of one watch, in case the server ends each response immediately.
 const MIN_DURATION: Duration = Duration::from_secs(1);
 
-/// The server sends a bookmark about once a minute.
+/// After this long without data, a watch reconnects. The server sends a bookmark event about once a minute, so the
+/// connection is probably dead by then.
 const MAX_SILENCE: Duration = Duration::from_secs(150);
 
 const MAX_EVENT_BYTES: usize = 4 << 20;
 
-/// The running watches, by their path with its selector.
+/// The running watches. The key is the path of the watch request, including its selector.
 type Registry = Mutex<HashMap<String, Watch>>;
 
 struct Watch {
@@ -57,7 +60,7 @@ impl Watches {
         Self { api, path, registry: Arc::default() }
     }
 
-    /// Returns the later states of a Lease, once the server has accepted the watch.
+    /// Waits until the server has accepted the watch, and returns a stream of the Lease's states from then on.
     pub(crate) async fn subscribe(&self, name: String) -> Option<impl Stream<Item = Lease> + use<>> {
         let Subscription { mut is_established, states } = self.register(name);
         is_established.wait_for(|is_established| *is_established).await.ok()?;
@@ -75,12 +78,13 @@ impl Watches {
     fn register(&self, name: String) -> Subscription {
         let mut registry = lock(&self.registry);
         let by_name = format!("{}?fieldSelector=metadata.name%3D{name}", self.path);
-        let has_room = registry.len() < MAX_NAMED_WATCHES || registry.contains_key(&by_name);
-        let path = if has_room { by_name.clone() } else { format!("{}?labelSelector={KIND_LABEL}%3Dlock", self.path) };
+        let gets_own_watch = registry.len() < MAX_NAMED_WATCHES || registry.contains_key(&by_name);
+        let path =
+            if gets_own_watch { by_name.clone() } else { format!("{}?labelSelector={KIND_LABEL}%3Dlock", self.path) };
         let watch = registry.entry(path.clone()).or_insert_with(|| {
             let task = WatchTask { api: Arc::clone(&self.api), registry: Arc::clone(&self.registry), path };
-            let _task = AbortOnDropHandle::new(tokio::spawn(task.run(Request::get(by_name))));
-            Watch { is_established: watch::Sender::new(false), leases: HashMap::new(), _task }
+            let handle = AbortOnDropHandle::new(tokio::spawn(task.run(Request::get(by_name))));
+            Watch { is_established: watch::Sender::new(false), leases: HashMap::new(), _task: handle }
         });
         Subscription {
             is_established: watch.is_established.subscribe(),
@@ -98,7 +102,7 @@ impl Drop for Watches {
 /// How the response to a watch request has ended.
 #[derive(PartialEq, Eq)]
 enum StreamEnd {
-    /// The server has ended it, or the connection may be dead.
+    /// The server has ended the response, or the connection may be dead. The watch can resume at its last version.
     Resumable,
     Failed,
 }
@@ -115,7 +119,7 @@ impl WatchTask {
             () = self.follow(&listing) => {}
             () = self.wait_until_idle() => {}
         }
-        // This ends the subscribers' streams.
+        // Removing the watch drops its senders, which ends the subscribers' streams.
         lock(&self.registry).remove(&self.path);
     }
 
@@ -131,9 +135,11 @@ impl WatchTask {
         }
     }
 
-    /// Starts at the version of `listing`, and resumes until that fails, as it does if the version has expired.
+    /// Sends `listing` to get the current version, and watches from there. Whenever a response ends, resumes at the
+    /// last version. Returns once the watch fails, for example because that version has expired.
     async fn follow(&self, listing: &Request) {
-        // A watch without a version would need no listing, but Kubernetes 1.34 refuses it on an older etcd.
+        // A watch without a version would need no listing. But Kubernetes 1.34 refuses such a watch if it runs on an
+        // older etcd.
         let Some(mut version) = self.current_version(listing).await else { return };
         while let Some(body) = self.establish(&version).await {
             let earliest_end = sleep(MIN_DURATION);
@@ -154,7 +160,7 @@ impl WatchTask {
         version_of(&list)
     }
 
-    /// Requests the events after `version`, and notifies the subscribers once the server has accepted that.
+    /// Requests the events after `version`, and notifies the subscribers once the server has accepted the request.
     async fn establish(&self, version: &str) -> Option<StreamedBody> {
         let path = format!("{}&watch=true&allowWatchBookmarks=true&resourceVersion={version}", self.path);
         let response = self.api.open_stream(&Request::get(path)).await.ok()?;
@@ -165,7 +171,7 @@ impl WatchTask {
         Some(response.into_body())
     }
 
-    /// Dispatches one event per line, and sets `version` to that of the last one.
+    /// Dispatches the events in `body`, one per line, and sets `version` to the version of the last event.
     async fn read(&self, mut body: StreamedBody, version: &mut String) -> StreamEnd {
         let mut line = Vec::new();
         while let Ok(Some(frame)) = timeout(MAX_SILENCE, body.frame()).await {
@@ -183,7 +189,8 @@ impl WatchTask {
         StreamEnd::Resumable
     }
 
-    /// Passes an event to its subscribers, and returns its version. An invalid event and an `ERROR` event have none.
+    /// Passes an event to its subscribers, and returns its version. Returns `None` for an invalid event or an `ERROR`
+    /// event.
     fn dispatch(&self, line: &[u8]) -> Option<String> {
         let mut event: Value = serde_json::from_slice(line).ok()?;
         let version = version_of(&event["object"])?;

@@ -1,4 +1,5 @@
-//! The API server and the credentials, in one form for a pod, a URL and a kubeconfig.
+//! The API server and the credentials for it. They have the same form whether they come from a pod, a URL or a
+//! kubeconfig.
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, Secret, Tls};

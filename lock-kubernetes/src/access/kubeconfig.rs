@@ -14,7 +14,7 @@ use super::cluster_access::{Access, Authorization, invalid};
 use super::kubeconfig_section::Section;
 use super::plugin::Plugin;
 
-/// A context, before its plugin has run.
+/// A context of the kubeconfig. If it has a credential plugin, `access` still lacks the plugin's credentials.
 struct Context {
     name: String,
     access: Access,
@@ -48,7 +48,7 @@ pub(super) fn default_files() -> Result<Vec<PathBuf>> {
 }
 
 fn read_all(mut files: Vec<PathBuf>) -> Result<Vec<Section>> {
-    // A file of a list may have been deleted since the first load.
+    // If there are several files, skip any that has been deleted since the first load.
     if files.len() > 1 {
         files.retain(|file| file.try_exists().unwrap_or(true));
     }
@@ -60,18 +60,18 @@ fn select(files: &[Section], name: Option<String>) -> Result<Context> {
     let name = name.ok_or_else(|| invalid("the kubeconfig has no current-context; add context=NAME to the URL"))?;
     let context = find(files, "context", &name)?;
     let cluster = find(files, "cluster", context.text("cluster").unwrap_or_default())?;
-    // A user that is not defined is an error only if its credentials are needed.
-    let user = match context.text("user") {
+    // An undefined user is an error only if its credentials are needed, so the `?` comes after the check for TLS.
+    let user_lookup = match context.text("user") {
         Some(user_name) => find(files, "user", user_name),
         None => Ok(Section::default()),
     };
 
     let mut access = Access::anonymous(server(&cluster)?);
     access.proxy_url = cluster.text("proxy-url").map(Secret::new);
-    if let Ok(user) = &user {
+    if let Ok(user) = &user_lookup {
         access.impersonation = impersonation(user)?;
     }
-    // kubectl uses no credentials without TLS, as behind `kubectl proxy`.
+    // Like kubectl, send no credentials to a server without TLS, such as `kubectl proxy`.
     if !access.server.has_tls {
         return Ok(Context { name, access, plugin: None });
     }
@@ -82,7 +82,7 @@ fn select(files: &[Section], name: Option<String>) -> Result<Context> {
     if cluster.fields["insecure-skip-tls-verify"] == true {
         access.tls = access.tls.without_verification();
     }
-    let user = user?;
+    let user = user_lookup?;
     access.certificates.ca = cluster.pem("certificate-authority")?;
     access.certificates.identity = identity(&user)?;
     access.authorization = authorization(&user)?;
@@ -118,7 +118,7 @@ fn authorization(user: &Section) -> Result<Option<Authorization>> {
     Ok(Some(Authorization::Basic(Secret::new(BASE64_STANDARD.encode(pair)))))
 }
 
-/// Returns the first of `tokenFile`, `token` and the token of the `auth-provider`.
+/// Returns the user's bearer token. In order of priority, it comes from `tokenFile`, `token` or the `auth-provider`.
 fn bearer_token(user: &Section) -> Result<Option<Secret>> {
     if user.has("token") && user.text("token").is_none() {
         return Err(invalid("invalid token in the kubeconfig: expected a string in quotes"));
@@ -128,7 +128,7 @@ fn bearer_token(user: &Section) -> Result<Option<Secret>> {
         match Password::InFile(file).read() {
             Ok(token) => return Ok(Some(token)),
             Err(error) if inline_token.is_none() => return Err(error),
-            // The inline token replaces an unreadable file.
+            // The file is unreadable, so fall back to the inline token.
             Err(_) => {}
         }
     }
@@ -138,7 +138,8 @@ fn bearer_token(user: &Section) -> Result<Option<Secret>> {
     }
 }
 
-/// kubectl's only remaining provider is `oidc`, which keeps its current token in the kubeconfig.
+/// Returns the token of an `auth-provider`. The only provider that kubectl still supports is `oidc`, which keeps its
+/// current token in the kubeconfig.
 fn provider_token(provider: &Value) -> Result<Option<Secret>> {
     if provider.is_null() {
         return Ok(None);
@@ -183,7 +184,7 @@ fn add_impersonation(headers: &mut Vec<(String, String)>, name: &str, field: &Va
     Ok(())
 }
 
-/// Returns the cluster in the form that a credential plugin can request.
+/// Returns the description of the cluster that a credential plugin receives if it has `provideClusterInfo` set.
 fn cluster_info(cluster: &Section, access: &Access) -> Value {
     let ca = access.certificates.ca.as_ref().map(|ca| BASE64_STANDARD.encode(ca.text.expose()));
     json!({
@@ -197,9 +198,11 @@ fn cluster_info(cluster: &Section, access: &Access) -> Value {
 
 fn find(files: &[Section], kind: &str, name: &str) -> Result<Section> {
     files.iter().find_map(|file| file.entry(kind, name)).ok_or_else(|| {
-        // `excerpt` would mask a common name such as `kubernetes-admin@kubernetes` as if it had credentials.
-        let is_plain = name.contains('@') && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._@".contains(c));
-        let shown = if is_plain { truncate(name, 200) } else { excerpt(name) };
+        // `excerpt` masks a value with an `@`, in case it has credentials. That would hide a common name such as
+        // `kubernetes-admin@kubernetes`, so a name of that form is only truncated.
+        let is_user_at_cluster =
+            name.contains('@') && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._@".contains(c));
+        let shown = if is_user_at_cluster { truncate(name, 200) } else { excerpt(name) };
         invalid(format!("the kubeconfig has no {kind} \"{shown}\""))
     })
 }

@@ -1,4 +1,4 @@
-//! The fields of a kubeconfig. A relative path starts at the file that contains it.
+//! The fields of a kubeconfig. A relative path in a field is resolved against the directory of that kubeconfig file.
 use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -24,7 +24,7 @@ impl Section {
             read_large_text(&file).map_err(|error| invalid(format!("cannot read the kubeconfig {shown}: {error}")))?;
         // kubectl accepts a repeated key, as in files that were joined by hand.
         let options = serde_saphyr::options! { duplicate_keys: DuplicateKeyPolicy::LastWins };
-        // The parser's message can quote a secret.
+        // The parser's error message can quote a secret, so report only the line number.
         let documents: Vec<Value> = serde_saphyr::from_multiple_with_options(&text, options).map_err(|error| {
             let line = error.location().map(|at| format!(" in line {}", at.line())).unwrap_or_default();
             invalid(format!("the kubeconfig {shown} has invalid YAML{line}"))
@@ -51,7 +51,7 @@ impl Section {
         Some(directory.join(self.text(field)?))
     }
 
-    /// Returns the embedded form of `field`, or else the file that it names.
+    /// Returns the PEM text embedded in the field `{field}-data`. If there is none, reads the file that `field` names.
     pub(super) fn pem(&self, field: &str) -> Result<Option<Pem>> {
         let Some(data) = self.text(&format!("{field}-data")) else {
             let Some(file) = self.path(field) else { return Ok(None) };

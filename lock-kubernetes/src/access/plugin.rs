@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 
 use super::cluster_access::{Access, Authorization, invalid};
 
-/// The lifetime that is assumed for credentials without an expiry. A 401 replaces them earlier.
+/// The lifetime that is assumed for credentials without an expiry. They are refreshed earlier if the server responds
+/// with 401.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(60 * 60);
 
 #[derive(Deserialize)]
@@ -40,7 +41,7 @@ impl Plugin {
         let mut plugin = Self::deserialize(exec).map_err(|_| {
             invalid("invalid exec in the kubeconfig: expected strings in apiVersion, command, args and env")
         })?;
-        // A relative path starts at the kubeconfig, but a bare name is looked up in `PATH`.
+        // A relative path is resolved against the kubeconfig's directory, but a bare name is looked up in `PATH`.
         let is_path = plugin.command.components().count() > 1;
         if is_path && let Some(directory) = kubeconfig.parent() {
             plugin.command = directory.join(&plugin.command);
@@ -72,7 +73,7 @@ impl Plugin {
             Some(expiry) => expiry.duration_since(Clock::wall()).unwrap_or_default(),
             None => DEFAULT_LIFETIME,
         };
-        // The last fifth of the lifetime is left for the refresh.
+        // Refresh after 80 % of the lifetime, so that the refresh has time to finish before the credentials expire.
         access.refresh_after = lifetime.min(DEFAULT_LIFETIME) / 5 * 4;
         Ok(())
     }

@@ -11,7 +11,8 @@ use super::kubeconfig;
 const POD_CA: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 
-/// Where the cluster is configured. The URL alone selects it: a fallback to another cluster would give two holders.
+/// Where the cluster's address and credentials come from. Only the URL selects the source, and there is no fallback to
+/// another source: it could lead to another cluster, and so to two concurrent holders.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
     Pod(Security),
@@ -19,7 +20,7 @@ pub(crate) enum Source {
         server: Endpoint,
         security: Security,
     },
-    /// Without `files`, the environment selects them.
+    /// If `files` is empty, the client reads the files in `KUBECONFIG`, or else `~/.kube/config`.
     Kubeconfig {
         files: Vec<PathBuf>,
         context: Option<String>,
@@ -34,7 +35,8 @@ pub(crate) struct Security {
 }
 
 impl Source {
-    /// Returns the values that a setter may replace. The error completes a sentence that starts with the setter's name.
+    /// Returns the settings that `with_tls` and `with_login` replace. If this source cannot use them, returns the text
+    /// of an error message, to which the caller prepends the setter's name.
     pub(crate) fn security_mut(&mut self) -> Result<&mut Security, &'static str> {
         match self {
             Self::Kubeconfig { .. } => Err("cannot be combined with a kubeconfig; use server= in the URL instead"),
@@ -43,7 +45,8 @@ impl Source {
         }
     }
 
-    /// Reads the current credentials. Later calls keep the kubeconfig files and the context of the first.
+    /// Reads the current credentials. The first successful call pins the kubeconfig files and the context, and later
+    /// calls reuse them.
     pub(crate) async fn load(&mut self, programs: &Programs) -> Result<Access> {
         match self.clone() {
             Self::Url { server, security } => read(server, security.tls, security.token).await,
@@ -65,7 +68,8 @@ impl Source {
         }
     }
 
-    /// Returns the options that lead to `server` again, after [`load`](Self::load) has returned it.
+    /// Returns the URL options with which another process reaches the same API server. `server` is the one that
+    /// [`load`](Self::load) has returned.
     pub(crate) fn resolved_options(&self, server: &Endpoint) -> ResolvedOptions {
         let mut resolved = ResolvedOptions::default();
         match self {
@@ -83,7 +87,8 @@ impl Source {
                 if let Some(name) = context {
                     resolved.for_any_client.push(("context", name.clone()));
                 }
-                // This also covers a file that is overwritten, and a path that no option can express.
+                // With `expected_server`, a nested lockctl fails instead of using another cluster. That could otherwise
+                // happen if a kubeconfig is overwritten, or if its path cannot be written in an option.
                 resolved.for_lockctl.push(("expected_server", server.to_string()));
                 if let [file] = &files[..] {
                     if let Some(path) = file.to_str() {

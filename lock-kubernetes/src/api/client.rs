@@ -1,4 +1,5 @@
-//! Sends a request, and resends it only where that is safe: a read, or a request that the server has rejected.
+//! Sends requests to the API server. A request is resent only if that is safe, which means that it is a read or that
+//! the server has rejected it.
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -18,7 +19,8 @@ use super::message::{Request, Response, StreamedBody};
 use super::session::{Session, SessionSource};
 use crate::access::Source;
 
-/// How long a denial is attributed to the start of the server.
+/// For how long a 403 from a server that is not ready is reported as `Unavailable`, on the assumption that the server
+/// is still starting.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 /// The configuration of the HTTP client.
@@ -26,7 +28,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(30);
 pub(crate) enum Transport {
     BuiltIn {
         source: Box<Source>,
-        /// The server of an enclosing lockctl. The kubeconfig must still name it.
+        /// The API server that an enclosing lockctl uses. Requests fail if the kubeconfig now names another one.
         expected_server: Option<Endpoint>,
         uses_proxy: Option<bool>,
     },
@@ -43,9 +45,11 @@ enum Sender {
 
 pub(crate) struct ApiClient {
     pub(crate) timeouts: SharedTimeouts,
-    /// Notified when a new connection works after an old one did not. The connections of watches may be dead too.
+    /// Notified when a new connection works after an old one has failed. Watches then reconnect, since their
+    /// connections may be dead too.
     pub(crate) reconnected: Notify,
     sender: Sender,
+    /// When the server was first found not to be ready. `GRACE_PERIOD` counts from this time.
     unready_since: Mutex<Option<Instant>>,
     is_connected: AtomicBool,
     log: ConnectionLog,
@@ -73,24 +77,25 @@ impl ApiClient {
         }
     }
 
-    /// Sends a request. After a 403 it checks whether the server is still starting, and if not, resends the request.
+    /// Sends a request. After a 403, checks whether the server is still starting. If it is, returns `Unavailable`.
+    /// Otherwise resends the request once, since the server may have finished starting in between.
     pub(crate) async fn send(&self, request: &Request) -> Result<Response> {
         let response = self.send_authenticated(request).await?;
         if response.status != StatusCode::FORBIDDEN {
             return Ok(response);
         }
 
-        let with_effect = |error: Error| {
+        let with_effect_of_request = |error: Error| {
             if response.may_follow_effect { error.with_possible_effect() } else { error.without_effect() }
         };
         // A server that is starting denies every request, even for `/readyz`, until it has loaded the roles.
-        let readiness = self.send_authenticated(&Request::get("/readyz")).await.map_err(with_effect)?;
+        let readiness = self.send_authenticated(&Request::get("/readyz")).await.map_err(with_effect_of_request)?;
         let is_unready = readiness.status.is_server_error() || readiness.status == StatusCode::FORBIDDEN;
         if is_unready {
             let unready_since = *lock(&self.unready_since).get_or_insert_with(Instant::now);
             if unready_since.elapsed() < GRACE_PERIOD {
                 let message = format!("{}; the server may still be starting", response.error());
-                return Err(with_effect(Error::new(ErrorKind::Unavailable, message)));
+                return Err(with_effect_of_request(Error::new(ErrorKind::Unavailable, message)));
             }
         } else {
             *lock(&self.unready_since) = None;
@@ -115,7 +120,7 @@ impl ApiClient {
         self.is_connected.load(Ordering::Relaxed)
     }
 
-    /// Describes the connection, after a request has succeeded.
+    /// Describes the connection. Call this only after a request has succeeded.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let Some(session) = self.session() else {
             return vec![Finding::good("connection", "the application's client reaches the API server")];
@@ -140,7 +145,8 @@ impl ApiClient {
         }
     }
 
-    /// Sends a request for which a 403 is an ordinary response.
+    /// Sends a request, and returns a 403 like any other response. Unlike `send`, it does not check whether the server
+    /// is starting.
     pub(crate) async fn send_authenticated(&self, request: &Request) -> Result<Response> {
         match &self.sender {
             Sender::BuiltIn(rotation) => rotation.call(|session| self.send_built_in(session, request)).await,

@@ -18,7 +18,7 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 type PendingResponse = BoxFuture<'static, Result<hyper::Response<StreamedBody>>>;
 type Sender = dyn Fn(hyper::Request<Bytes>) -> PendingResponse + Send + Sync;
 
-// The assertion keeps the configuration unwind safe.
+// A `dyn Fn` is not unwind safe. `AssertUnwindSafe` keeps `KubernetesConfig`, which contains this type, unwind safe.
 pub(crate) struct ExternalClient(AssertUnwindSafe<Arc<Sender>>);
 
 impl ExternalClient {
@@ -40,7 +40,8 @@ impl ExternalClient {
     pub(super) async fn send(&self, request: &Request, timeouts: &SharedTimeouts) -> Result<Response> {
         let exchange = async { read_response(self.start(request)?.await?).await };
         let mut response = Response::from(within(timeouts.response(), exchange).await?);
-        // kube resends a request after 429, 503 and 504, by default.
+        // By default, kube resends a request after 429, 503 and 504. So whatever the response to a write is, an earlier
+        // copy of that write may have taken effect.
         response.may_follow_effect = !request.is_read();
         Ok(response)
     }
@@ -55,7 +56,7 @@ impl ExternalClient {
 
     fn start(&self, request: &Request) -> Result<PendingResponse> {
         let Self(AssertUnwindSafe(send)) = self;
-        // The application's client adds the path of the server's URL.
+        // The base path is empty, because the application's client adds the path of the server's URL itself.
         Ok(send(request.encode("")?))
     }
 }

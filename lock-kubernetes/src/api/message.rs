@@ -34,7 +34,7 @@ impl Request {
         self.method == Method::GET
     }
 
-    /// `base` is the path of the server's URL.
+    /// Builds the HTTP request. `base` is the path of the server's URL, and is prepended to the request's path.
     pub(super) fn encode(&self, base: &str) -> Result<hyper::Request<Bytes>> {
         hyper::Request::builder()
             .method(&self.method)
@@ -49,7 +49,7 @@ impl Request {
 pub(crate) struct Response {
     pub(crate) status: StatusCode,
     headers: HeaderMap,
-    /// Null if it is not JSON.
+    /// The parsed body, or null if the body is not JSON.
     pub(super) body: Value,
     /// Whether an earlier copy of the request may have taken effect.
     pub(super) may_follow_effect: bool,
@@ -69,7 +69,8 @@ impl Response {
         time.map(ServerTime::from).ok_or_else(|| Error::new(ErrorKind::Unavailable, "the response has no Date header"))
     }
 
-    /// Returns whether the API server reports a missing object of `resource`. A proxy's 404 does not count.
+    /// Returns whether the API server reports that the object does not exist. `resource` is the object's type, such as
+    /// `leases`. A 404 from a proxy does not count.
     pub(crate) fn lacks(&self, resource: &str) -> bool {
         self.status == StatusCode::NOT_FOUND && self.body["details"]["kind"] == resource
     }

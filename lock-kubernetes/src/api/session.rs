@@ -16,7 +16,8 @@ use crate::access::{Access, Authorization, Source};
 
 pub(super) struct SessionSource {
     pub(super) source: Source,
-    /// The server of the first session, or of an enclosing lockctl. Every later session must have the same one.
+    /// The API server that every session must use. It is that of an enclosing lockctl if there is one, and otherwise
+    /// that of the first session.
     pub(super) server: Option<Endpoint>,
     pub(super) router: Router,
 }
@@ -27,7 +28,7 @@ impl SessionSource {
         let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
         match &access.proxy_url {
             Some(url) => self.router.route_through(url, "proxy-url in the kubeconfig"),
-            // kubectl exempts this host from `HTTPS_PROXY`.
+            // Like kubectl, ignore `HTTPS_PROXY` for a loopback address.
             None if is_loopback => Ok(self.router.direct()),
             None => self.router.route(&access.server),
         }
@@ -39,7 +40,8 @@ impl Load for SessionSource {
 
     async fn load(&mut self, timeouts: &SharedTimeouts, programs: &Programs) -> Result<(Session, Duration)> {
         let access = self.source.load(programs).await?;
-        if self.server.as_ref().is_some_and(|server| *server != access.server) {
+        let has_server_changed = self.server.as_ref().is_some_and(|server| *server != access.server);
+        if has_server_changed {
             let message = "the configuration now names another API server than at the start of this client, or of \
                            the enclosing lockctl; restore it, or restart to use the new server";
             return Err(Error::new(ErrorKind::InvalidConfig, message));
@@ -64,12 +66,12 @@ pub(super) struct Session {
     pub(super) resolved: ResolvedOptions,
     /// The headers that identify the user.
     headers: HeaderMap,
-    /// The credentials in those headers, which an error response may repeat.
+    /// The credentials in `headers`. An error response may repeat them, so `decode` masks them.
     secret: Option<Secret>,
 }
 
 impl Session {
-    /// May block to read the system's trust store.
+    /// Creates a session. This may block the thread while it reads the system's trust store.
     fn new(access: Access, route: Route, resolved: ResolvedOptions, timeouts: SharedTimeouts) -> Result<Self> {
         let Access { server, tls: settings, certificates, authorization, impersonation, .. } = access;
         let mut headers = impersonation_headers(impersonation)?;
