@@ -1,7 +1,8 @@
-//! Slows down reconnects while requests have no response.
+//! Slows down reconnects while earlier requests are still without a response.
 //!
-//! A statement that waits for a replica or a quorum keeps its server thread even after a disconnect. So a client that
-//! replaced each such connection immediately would use up those of the application.
+//! A statement that waits for a replica or a quorum keeps its server thread even after the client disconnects. If the
+//! client replaced each such connection immediately, it would reach the server's connection limit, and leave no
+//! connections for the application.
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, Result};
@@ -9,13 +10,15 @@ use tokio::time::Instant;
 
 use crate::session::ParkedSession;
 
-/// With this many abandoned connections, new ones are opened 1 s apart. Each further one doubles that backoff.
+/// With this many abandoned connections, new connections are opened 1 s apart. Each further abandoned connection
+/// doubles that backoff.
 const TOLERATED: usize = 4;
 
 /// Limits the backoff to 64 s.
 const MAX_DOUBLINGS: usize = 6;
 
-/// How long an abandoned connection counts. The network may have lost it.
+/// How long an abandoned connection counts towards the backoff. There is a limit because the network may have lost the
+/// connection, in which case no response ever arrives.
 const MAX_AGE: Duration = Duration::from_secs(10 * 60);
 
 /// The connections whose requests have timed out since the last successful write.
@@ -28,6 +31,7 @@ pub(crate) struct Abandoned {
 impl Abandoned {
     /// Fails if it is too early for another connection.
     pub(crate) fn admit(&mut self) -> Result<()> {
+        // Forget the connections that are too old, and those on which the server has since responded or disconnected.
         self.sessions.retain_mut(|parked| parked.session.connection.is_quiet() && parked.since.elapsed() < MAX_AGE);
         let Some(excess) = self.sessions.len().checked_sub(TOLERATED) else { return Ok(()) };
         let backoff = Duration::from_secs(1 << excess.min(MAX_DOUBLINGS));

@@ -13,7 +13,8 @@ const DEFAULT_PORT: u16 = 3306;
 /// The host of an account that may connect from anywhere.
 const ANY_HOST: &str = "%";
 
-/// The options of other drivers that concern only an application's own connections.
+/// The URL options of other drivers that are accepted and ignored, since they concern only an application's own
+/// connections.
 const IGNORED: &str = "allowMultiQueries allowNativePasswords allowPublicKeyRetrieval atomic_requests auth_plugin \
     autocommit autoReconnect binary_prefix cachePrepStmts characterEncoding characterSetResults charset \
     checkout_timeout clientFoundRows collation compress conn_max_age connection_limit connectionCollation \
@@ -41,9 +42,10 @@ pub struct MySqlConfig {
     pub(crate) user: Option<Secret>,
     pub(crate) password: Option<Password>,
     pub(crate) tls: TlsPolicy,
-    /// Whether `tls` is from [`with_tls`](Self::with_tls). Unlike the URL's options, that is not ignored for a socket.
+    /// Whether `tls` is from [`with_tls`](Self::with_tls). If so, a Unix socket is an error. The URL's TLS options, in
+    /// contrast, are ignored for a socket.
     is_tls_from_setter: bool,
-    /// Whether the server may request the password itself over TCP without TLS.
+    /// Whether the client may send the password in cleartext over TCP without TLS, if the server requests that.
     pub(crate) allows_cleartext: bool,
     pub(crate) creates_table: bool,
     pub(crate) checks_replication: bool,
@@ -61,7 +63,7 @@ impl MySqlConfig {
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
         let socket = settings.aliased(&["socket", "socketPath", "unix_socket", "localSocket"])?;
-        // Prisma allows parentheses.
+        // Prisma allows parentheses around the path.
         let socket = socket.map(|path| PathBuf::from(path.trim_matches(['(', ')'])));
         let hosts = match (settings.hosts(), &socket) {
             // Some drivers require a placeholder for the host beside a socket.
@@ -92,7 +94,7 @@ impl MySqlConfig {
             clock_skew: lock_record::clock_skew(&mut settings, Duration::ZERO)?,
         };
 
-        // An option that has been read is not reported as unknown.
+        // Read each ignored option, so that `finish` does not report it as unknown.
         for option in IGNORED.split(' ') {
             settings.unlisted(option);
         }
@@ -105,7 +107,7 @@ impl MySqlConfig {
     /// Requires TLS, and replaces all TLS options of the URL. The mode is `VERIFY_IDENTITY`, or `REQUIRED` after
     /// [`Tls::without_verification`]. Only a URL can select `VERIFY_CA`.
     ///
-    /// The client uses no TLS on a Unix socket. With one, each call of the backend fails with
+    /// The client uses no TLS on a Unix socket. If the URL names a socket, each call of the backend fails with
     /// [`InvalidConfig`](ErrorKind::InvalidConfig).
     ///
     /// URL: the options `ssl-mode`, `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
@@ -141,8 +143,9 @@ impl MySqlConfig {
         check_tls(&self.tls.settings)
     }
 
-    /// Returns the SQL that creates the lock table, for an administrator or a migration tool. It also grants the
-    /// necessary permissions to `account`, which is `USER` or `USER@HOST`, or by default to the configured user.
+    /// Returns the SQL that creates the lock table, for an administrator or a migration tool. The SQL also grants the
+    /// necessary permissions to `account`, which is `USER` or `USER@HOST`. If `account` is `None`, it grants them to
+    /// the configured user.
     pub fn schema_sql(&self, account: Option<&str>) -> String {
         let table = format!("{}.{}", sql::identifier(&self.database), sql::TABLE);
         let mut statements = format!("{};\n", sql::create(&table));
@@ -156,7 +159,7 @@ impl MySqlConfig {
     }
 }
 
-/// Returns a setting that a URL can have in either of two places.
+/// Returns the value of a setting that a URL can have in either of two places. Fails if it is in both.
 fn at_most_one<T>(settings: &Settings<'_>, what: &str, first: Option<T>, second: Option<T>) -> Result<Option<T>> {
     if first.is_some() && second.is_some() {
         return Err(settings.invalid(format!("the {what} is set twice; keep one of them")));

@@ -12,13 +12,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::error::{from_server, invalid_response, one_statement};
 
-/// The first bytes of packets and values.
+/// The first byte of a packet shows its type, and the first byte of a value shows whether it is null.
 pub(crate) const OK: u8 = 0;
 const END: u8 = 0xfe;
 const NULL: u8 = 0xfb;
 const ERROR: u8 = 0xff;
 
-/// The values of a row as text. A null is empty.
+/// The values of a row as text. An SQL `NULL` becomes an empty value.
 pub(crate) type Row = Vec<Vec<u8>>;
 
 /// The result of one statement.
@@ -33,10 +33,11 @@ pub(crate) struct Connection {
     stream: Stream,
     codec: PacketCodec,
     input: BytesMut,
+    /// Whether a packet is partly written. This stays set if `send` is cancelled or fails during the write.
     is_sending: bool,
     /// Whether a request may have several statements.
     pub(crate) batches: bool,
-    /// Without batching, the statements that wait for the response to the previous one.
+    /// Without batching, the statements that are not sent yet. Each is sent after the response to the previous one.
     unsent: VecDeque<String>,
     /// How many statements of the last request have no response yet.
     outstanding: usize,
@@ -55,7 +56,7 @@ impl Connection {
         }
     }
 
-    /// Discards any unread input, which was not encrypted.
+    /// Switches the connection to TLS. Any unread input is discarded, because it arrived unencrypted.
     pub(crate) async fn start_tls(mut self, tls: &TlsClient) -> Result<Self> {
         self.input.clear();
         let (stream, _certificate) = self.stream.start_tls(tls).await?;
@@ -96,8 +97,10 @@ impl Connection {
         tls_failure.unwrap_or_else(|| io_error(error)).with_possible_effect()
     }
 
-    /// Starts statements, if possible in one request. Each has a [`response`](Self::response), up to the first that
-    /// fails.
+    /// Submits statements. With batching, they are sent now in one request. Otherwise, each is sent when its response
+    /// is needed.
+    ///
+    /// Call [`response`](Self::response) once for each statement, and stop after the first that fails.
     pub(crate) async fn request(&mut self, statements: &[String]) -> Result<()> {
         if self.batches {
             return self.send_query(statements).await;
@@ -134,8 +137,8 @@ impl Connection {
         let mut response = Response::default();
         loop {
             match &self.receive().await?[..] {
-                // The end marker is followed by the number of warnings and the status. A row could only start with
-                // the same byte if it had a value of 16 MiB.
+                // The end marker is followed by the number of warnings and the status. It cannot be confused with a
+                // row, which starts with the same byte only if its first value has 16 MiB or more.
                 [END, _, _, low, high, ..] => {
                     return Ok((response, StatusFlags::from_bits_retain(u16::from_le_bytes([*low, *high]))));
                 }
@@ -163,8 +166,8 @@ impl Connection {
         Ok(rows)
     }
 
-    /// Returns whether the server has neither sent data nor closed the connection. If it has, the connection is
-    /// unusable.
+    /// Returns whether the server has neither sent data nor closed the connection. If this returns `false`, the
+    /// connection is unusable.
     pub(crate) fn is_quiet(&mut self) -> bool {
         self.input.is_empty() && self.stream.read_u8().now_or_never().is_none()
     }
@@ -183,8 +186,10 @@ fn server_error(packet: &[u8]) -> Option<Error> {
     Some(from_server(u16::from_le_bytes([*low, *high]), text))
 }
 
-/// Servers give some errors a wrong sequence number, such as that for a blocked host. The code is dropped, since the
-/// error may not be the response to a statement.
+/// Returns the error for a packet with a wrong sequence number.
+///
+/// Servers send some error packets that way, such as the one for a blocked host, so the server's message is kept. Its
+/// error code is dropped, since the packet may not be the response to a statement.
 fn out_of_sequence(packet: &[u8]) -> Error {
     match server_error(packet) {
         Some(error) => Error::new(error.kind(), error.to_string()).with_possible_effect(),

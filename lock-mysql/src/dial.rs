@@ -19,9 +19,11 @@ pub(crate) struct Dialer {
     tls: TlsLoader,
     /// The server on which a statement was last blocked.
     avoided: Mutex<Option<String>>,
-    /// Whether replicas execute the statements of any session so far.
+    /// Whether any session so far has had statement-based logging, with which replicas execute the text of each
+    /// statement.
     logs_statements: AtomicBool,
-    /// Whether a request may have several statements. Cleared once a server has responded to only one of them.
+    /// Whether a request may have several statements. Cleared once a server has responded to only one statement of such
+    /// a request.
     batches: AtomicBool,
 }
 
@@ -41,18 +43,19 @@ impl Dialer {
         }
     }
 
-    /// Returns whether the session's server is in a cluster of which another member may be configured.
+    /// Returns whether the session's server is in a cluster and the URL has other hosts, which may be members too.
     pub(crate) fn has_other_members(&self, session: &Session) -> bool {
         session.is_in_cluster && self.hosts.len() > 1
     }
 
-    /// Makes new sessions prefer another member of a cluster, as after a backup has locked this one's tables.
+    /// Makes new sessions prefer another member of the cluster to this session's server. That helps if, for example, a
+    /// backup has locked the tables on this server.
     pub(crate) fn avoid(&self, session: &Session) {
         *lock(&self.avoided) = Some(session.server.clone());
     }
 
-    /// Returns whether writes are conditional on `read_only`. If not, a read has to check the flag first, since the
-    /// server does not enforce it for an administrator.
+    /// Returns whether each write statement checks `read_only` itself. If not, a read has to check the flag before the
+    /// write, since the server does not enforce it for an administrator.
     pub(crate) fn writes_check_read_only(&self) -> bool {
         !self.logs_statements.load(Ordering::Relaxed)
     }
@@ -60,11 +63,12 @@ impl Dialer {
     pub(crate) async fn dial(&self) -> Result<Session> {
         self.config.check_tls_setter()?;
         let connect = |login: Option<Login>| async move {
-            let batched = self.batches.load(Ordering::Relaxed);
+            let was_batching = self.batches.load(Ordering::Relaxed);
             let mut result = self.find_primary(login.as_ref()).await;
-            let has_stopped_batching = batched && !self.batches.load(Ordering::Relaxed);
+            let has_stopped_batching = was_batching && !self.batches.load(Ordering::Relaxed);
             if result.is_err() && has_stopped_batching {
-                // The retry needs a new connection, since further responses could still arrive on the first.
+                // The server does not support batches, so retry without them. The retry needs a new connection, since
+                // further responses could still arrive on the old one.
                 result = self.find_primary(login.as_ref()).await;
             }
             result.map_err(|error| self.authenticator.explain(error, login.as_ref()))
@@ -80,15 +84,16 @@ impl Dialer {
         }
 
         let mut writable = find_writable(self.hosts.len(), |index| self.open_host(&self.hosts[index], login)).await?;
-        // Desynchronized nodes are the last choice, and the avoided server is the one before.
+        // `false` sorts first. So synchronized nodes come before desynchronized ones, and within each group the avoided
+        // server comes last.
         let avoided = lock(&self.avoided).clone();
         writable.sort_by_key(|session| (session.is_desynced, avoided.as_ref() == Some(&session.server)));
-        let first = writable.remove(0);
-        if let Some(other) = writable.iter().find(|other| other.identity != first.identity) {
-            let message = format!("both {} and {} accept writes; set read_only on one", first.server, other.server);
+        let chosen = writable.remove(0);
+        if let Some(other) = writable.iter().find(|other| other.identity != chosen.identity) {
+            let message = format!("both {} and {} accept writes; set read_only on one", chosen.server, other.server);
             return Err(Error::new(ErrorKind::Unavailable, message));
         }
-        Ok(first)
+        Ok(chosen)
     }
 
     async fn open_host(&self, host: &RemoteHost, login: Option<&Login>) -> Result<Session> {
@@ -111,8 +116,8 @@ impl Dialer {
         let password = login.map_or("", |login| login.password.expose());
         let address = host.map(RemoteHost::address);
         let host_name = address.map(|address| address.host.as_str());
-        let handshake = handshake(stream, host_name, &self.config, &self.tls, user, password);
-        let mut connection = handshake.await.map_err(|error| self.config.tls.explain(error))?;
+        let pending_handshake = handshake(stream, host_name, &self.config, &self.tls, user, password);
+        let mut connection = pending_handshake.await.map_err(|error| self.config.tls.explain(error))?;
         if !self.batches.load(Ordering::Relaxed) {
             connection.batches = false;
         }

@@ -13,8 +13,8 @@ const ERROR_DURING_COMMIT: u16 = 1180;
 /// The storage engine's code for a deadlock, as it appears in the message of `ERROR_DURING_COMMIT`.
 const ENGINE_DEADLOCK: &str = " 149 ";
 
-/// A changed row under snapshot isolation, a duplicate key, a deadlock or Galera conflict, and a conflict in Group
-/// Replication.
+/// The error codes for a conflict with another write. 1020 is a changed row under snapshot isolation, 1062 a duplicate
+/// key, 1213 a deadlock or a Galera conflict, and 3101 a conflict in Group Replication.
 const CONFLICTS: [u16; 4] = [1020, 1062, 1213, 3101];
 
 pub(crate) const SCHEMA_HINT: &str = "as an administrator, apply the SQL that `lockctl schema` prints";
@@ -37,7 +37,8 @@ pub(crate) fn from_server(code: u16, text: &[u8]) -> Error {
         1044 | 1045 | 1129 | 1130 | 1143 | 1227 | 1251 | 1698 | 1820 | 1862 | 3118 | 3159 | 3955 | 4150 | 4151 => {
             Error::new(ErrorKind::Denied, message)
         }
-        // For an unknown user, MySQL picks a random authentication method, which may be disabled.
+        // The authentication method is disabled. That can also mean that the user is unknown, since MySQL picks a
+        // random method for an unknown user.
         1524 => Error::new(ErrorKind::Denied, format!("Access denied, or unknown user: {message}")),
         // An unknown or invalid database.
         1049 | 1102 => Error::new(ErrorKind::InvalidConfig, message),
@@ -48,7 +49,7 @@ pub(crate) fn from_server(code: u16, text: &[u8]) -> Error {
     error.with_source(Code(code))
 }
 
-/// Removes the `#` and the five characters of the SQLSTATE, which are absent before the handshake.
+/// Removes the `#` and the five characters of the SQLSTATE. An error that is sent before the handshake has neither.
 fn without_sql_state(text: &[u8]) -> &[u8] {
     match text {
         [b'#', _, _, _, _, _, message @ ..] => message,
@@ -71,12 +72,14 @@ pub(crate) fn is_conflict(error: &Error) -> bool {
     }
 }
 
-/// Returns whether the connection still works, and the server has certainly skipped the rest of the request.
+/// Returns whether the error affects only the statement that has failed. If so, the connection still works, and the
+/// server has certainly skipped the later statements of the request.
 pub(crate) fn concerns_one_statement(error: &Error) -> bool {
     is_conflict(error) || matches!(code(error), Some(NO_SUCH_TABLE | TABLE_ACCESS_DENIED | LOCK_WAIT_TIMEOUT))
 }
 
-/// Some proxies run only one statement of a request.
+/// Returns the error for a request with several statements that got only one response. Some proxies run only one
+/// statement of a request.
 pub(crate) fn one_statement() -> Error {
     Error::new(ErrorKind::Unavailable, OneStatement.to_string()).with_source(OneStatement)
 }

@@ -18,10 +18,10 @@ const MAX_PACKET: u32 = DEFAULT_MAX_ALLOWED_PACKET as u32;
 const MORE_DATA: u8 = 1;
 const SWITCH_METHOD: u8 = 0xfe;
 
-/// Any version that has utf8mb4.
+/// The server version for which mysql_common builds the handshake response. Any version that supports utf8mb4 will do.
 const VERSION: (u16, u16, u16) = (8, 0, 0);
 
-/// The capabilities that the client requests, as far as the server offers them.
+/// The capabilities that the client wants. It requests only those of them that the server offers.
 const CAPABILITIES: CapabilityFlags = CapabilityFlags::CLIENT_PROTOCOL_41
     .union(CapabilityFlags::CLIENT_LONG_PASSWORD)
     .union(CapabilityFlags::CLIENT_SECURE_CONNECTION)
@@ -68,7 +68,7 @@ pub(crate) async fn handshake(
         exchange.has_tls = true;
     }
 
-    // The server requests a switch if the account has another method.
+    // Start with one of the two common methods. If the account uses another method, the server requests a switch.
     let plugin = match greeting.auth_plugin() {
         Some(AuthPlugin::CachingSha2Password) => AuthPlugin::CachingSha2Password,
         _ => AuthPlugin::MysqlNativePassword,

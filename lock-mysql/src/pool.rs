@@ -1,7 +1,9 @@
 //! Runs statements on a few connections, in the order of their arrival.
 //!
-//! A free connection sends the waiting statements in one request, and each commits on its own. A task owns a busy
-//! connection, so a cancelled call does not close it: the server may have no other to spare.
+//! A free connection sends the waiting statements in one request, and each statement commits on its own.
+//!
+//! A busy connection is owned by a separate task, so cancelling a call does not close the connection. That matters
+//! because a server at its connection limit would refuse a replacement.
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -24,7 +26,7 @@ use crate::sql;
 
 const MAX_CONNECTIONS: usize = 4;
 
-/// A resent read may open further connections, since all existing ones may be dead.
+/// The higher limit for a resent read. It may need a new connection, since all existing ones may be dead.
 const MAX_CONNECTIONS_FOR_RESEND: usize = MAX_CONNECTIONS * 2;
 
 const MAX_BATCH: usize = 32;
@@ -33,20 +35,21 @@ const MAX_BATCH_BYTES: usize = 256 << 10;
 /// How long statements wait before another connection is opened.
 const GROWTH_DELAY: Duration = Duration::from_millis(20);
 
-/// How long no further connection is opened after an attempt has failed.
+/// After a connection attempt has failed, how long the pool waits before it tries to add a connection again.
 const GROWTH_BACKOFF: Duration = Duration::from_secs(1);
 
 /// How long a read waits before it is resent.
 const HEDGE_DELAY: Duration = Duration::from_secs(1);
 
-/// How long all connections but one may be idle.
+/// How long a connection may be idle before it is closed. The pool's last connection stays open.
 const MAX_IDLE: Duration = Duration::from_secs(5);
 
 struct Call {
     sql: String,
     max_connections: usize,
     timeout: Duration,
-    /// Shared with the copy of a read. Once either has a response, the other would only occupy a connection.
+    /// Shared between a read and its resent copy. Once either has a response, the other is removed from the queue,
+    /// since it would only occupy a connection.
     has_response: Arc<AtomicBool>,
     reply: oneshot::Sender<Result<Response>>,
 }
@@ -54,18 +57,20 @@ struct Call {
 #[derive(Default)]
 struct State {
     queue: VecDeque<Call>,
-    /// The most recently used is last.
+    /// The idle connections. The most recently used one is last.
     idle: Vec<ParkedSession>,
     busy: usize,
     abandoned: Abandoned,
     is_connecting: bool,
     failed_at: Option<Instant>,
-    /// A connection is closed if this changes while it is busy.
+    /// Incremented to retire the busy connections. If it changes while a connection is busy, that connection is closed
+    /// instead of returned to `idle`.
     generation: u64,
 }
 
 impl State {
-    /// Removes the calls for one request from the queue. The first is included whatever its size.
+    /// Removes the calls for one request from the queue. The first call is always included, even if it exceeds
+    /// `MAX_BATCH_BYTES`.
     fn next_batch(&mut self) -> VecDeque<Call> {
         let mut bytes = 0;
         let mut count = 0;
@@ -110,25 +115,27 @@ impl Pool {
         Ok(self.call(sql, MAX_CONNECTIONS, &Arc::default()).await?.affected)
     }
 
-    /// Runs a read, and resends it if its connection fails or is slow. Every lock operation starts with one.
+    /// Runs a read, and resends it if its connection fails or is slow. Every lock operation starts with a read.
     pub(crate) async fn query(self: &Arc<Self>, sql: &str) -> Result<Vec<Row>> {
         let has_response = &Arc::default();
-        let mut first = self.call(sql, MAX_CONNECTIONS, has_response).boxed();
-        let second = async {
+        let mut original = self.call(sql, MAX_CONNECTIONS, has_response).boxed();
+        // Nothing is resent until this future is polled.
+        let resend = async {
             lock(&self.state).idle.clear();
             self.call(sql, MAX_CONNECTIONS_FOR_RESEND, has_response).await
         };
 
         let hedge_delay = HEDGE_DELAY.min(self.dialer.timeouts.request() / 2);
-        let response = if let Ok(result) = timeout(hedge_delay, &mut first).await {
+        let response = if let Ok(result) = timeout(hedge_delay, &mut original).await {
             match result {
                 Ok(response) => response,
                 Err(error) if error.had_no_effect() => return Err(error),
                 // The connection has failed during the request.
-                Err(_) => second.await?,
+                Err(_) => resend.await?,
             }
         } else {
-            let (earlier_result, other_call) = select(first, second.boxed()).await.factor_first();
+            // The read is slow. Resend it, and continue with whichever of the two calls finishes first.
+            let (earlier_result, other_call) = select(original, resend.boxed()).await.factor_first();
             match earlier_result {
                 Ok(response) => response,
                 Err(error) if concerns_one_statement(&error) => return Err(error),
@@ -142,7 +149,7 @@ impl Pool {
         lock(&self.state).connections() > 0
     }
 
-    /// Closes all connections, the busy ones after their responses.
+    /// Closes all connections. A busy connection is closed once its responses have arrived.
     pub(crate) fn disconnect(&self) {
         let mut state = lock(&self.state);
         state.idle.clear();
@@ -156,14 +163,15 @@ impl Pool {
         max_connections: usize,
         has_response: &Arc<AtomicBool>,
     ) -> Result<Response> {
-        let (reply, response) = oneshot::channel();
+        let (reply, receiver) = oneshot::channel();
         let timeout = self.dialer.timeouts.response();
         let call = Call { sql: sql.into(), max_connections, timeout, has_response: Arc::clone(has_response), reply };
         self.dispatch_after(|state| state.queue.push_back(call));
-        let response = response.await.map_err(|_| Error::new(ErrorKind::Unavailable, "the request was aborted"))?;
+        let response = receiver.await.map_err(|_| Error::new(ErrorKind::Unavailable, "the request was aborted"))?;
         let is_progress = match &response {
             Ok(_) => true,
-            // A lock operation also continues after some errors, such as that for a missing table.
+            // Some errors count as progress too, because the lock operation continues after them. An example is the
+            // error for a missing table.
             Err(error) => concerns_one_statement(error),
         };
         if is_progress {
@@ -202,7 +210,7 @@ impl Pool {
             lock(&self.state).abandoned.admit()?;
             self.dialer.dial().await
         };
-        // mysql_common panics on some malformed handshakes.
+        // mysql_common panics on some malformed handshakes, so convert a panic to an error.
         let result = std::panic::AssertUnwindSafe(dial).catch_unwind().await;
         let result = result.unwrap_or_else(|_| Err(invalid_response()));
         if !self.is_connected() {
@@ -225,7 +233,7 @@ impl Pool {
                 }
                 Err(error) => {
                     state.failed_at = Some(Instant::now());
-                    // A busy connection would still serve the queue.
+                    // Fail the waiting calls only if no connection is busy, since a busy one will serve them later.
                     if state.busy == 0 {
                         fail(&mut state.queue, &error.without_effect());
                     }
@@ -237,23 +245,24 @@ impl Pool {
     /// Runs one batch of calls, and returns the connection to the pool if it is still usable.
     async fn serve(self: Arc<Self>, mut session: Session, mut calls: VecDeque<Call>, generation: u64) {
         let limit = calls.iter().map(|call| call.timeout).max().unwrap_or_default();
-        let timed_out = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}")));
+        let timeout_error = |_| Err(Error::new(ErrorKind::Unavailable, format!("no response within {limit:?}")));
         let mut responses = Vec::new();
-        let result = timeout(limit, exchange(&mut session, &calls, &mut responses)).await;
-        let has_timed_out = result.is_err();
+        let timed_result = timeout(limit, exchange(&mut session, &calls, &mut responses)).await;
+        let has_timed_out = timed_result.is_err();
+        // From here on, `calls` has only the calls without a response.
         let finished = Vec::from_iter(calls.drain(..responses.len()));
         for call in &finished {
             call.has_response.store(true, Ordering::Relaxed);
         }
-        let result = result.unwrap_or_else(timed_out).map_err(|error| error.in_context(&session.server));
+        let result = timed_result.unwrap_or_else(timeout_error).map_err(|error| error.in_context(&session.server));
 
-        let changes_member = responses.iter().any(was_blocked) && self.dialer.has_other_members(&session);
-        if changes_member {
+        let switches_cluster_member = responses.iter().any(was_blocked) && self.dialer.has_other_members(&session);
+        if switches_cluster_member {
             self.dialer.avoid(&session);
         }
         self.dispatch_after(|state| {
             state.busy -= 1;
-            if changes_member {
+            if switches_cluster_member {
                 state.idle.clear();
                 state.generation += 1;
             }
@@ -262,6 +271,7 @@ impl Pool {
             }
             match result {
                 Ok(()) if state.generation == generation => state.idle.push(ParkedSession::new(session)),
+                // The connection was retired while it was busy, so it is dropped.
                 Ok(()) => {}
                 Err(error) => {
                     state.idle.clear();
@@ -273,7 +283,8 @@ impl Pool {
                     fail(&mut calls, &error);
                 }
             }
-            // The server skips the statements after one that fails. They keep their place in the queue.
+            // The server has skipped the statements after one that failed. Return their calls to the front of the
+            // queue, in their original order.
             for skipped in calls.into_iter().rev() {
                 state.queue.push_front(skipped);
             }

@@ -14,7 +14,7 @@ pub(crate) async fn check(table: &Table) -> Result<Vec<Finding>> {
     let engine_query = format!(
         "SELECT engine FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '{TABLE}'"
     );
-    // The queries wait for the same new connection, and so share one request.
+    // Run the queries concurrently. They then wait for the same new connection, which sends them in one request.
     let (settings, status, engine) = tokio::try_join!(
         table.pool.query(settings_query),
         table.pool.query(status_query),
@@ -25,7 +25,7 @@ pub(crate) async fn check(table: &Table) -> Result<Vec<Finding>> {
     let mut findings =
         vec![Finding::good("version", variables.get("version")), durability(&variables), replication(&variables)];
     match &engine[..] {
-        // The first write creates the table, or reports why it cannot.
+        // The table does not exist yet. The first write creates it, or reports why it cannot.
         [] => {}
         [[engine]] if engine == b"InnoDB" => {}
         _ => {
@@ -34,7 +34,8 @@ pub(crate) async fn check(table: &Table) -> Result<Vec<Finding>> {
             findings.push(Finding::refused("table", Error::new(ErrorKind::Denied, message), remedy));
         }
     }
-    // Optional TLS is no weaker than plain text, which gets no warning on any backend.
+    // `Preferred` also skips verification, but gets no warning. It is no weaker than plaintext, about which no backend
+    // warns.
     let tls = &table.pool.dialer.config.tls;
     if tls.mode == Mode::Required {
         findings.extend(verification_warning(Some(&tls.settings)));
@@ -49,7 +50,7 @@ fn durability(variables: &Variables) -> Finding {
         Finding::warning("durability", found, impact, format!("set {setting}=1")).with_weakness(Weakness::LostWrites)
     };
     match variables.get("innodb_flush_log_at_trx_commit") {
-        // A Galera node recovers from the others.
+        // A Galera node is not refused for this setting, because it recovers lost commits from the other nodes.
         "0" if !variables.is_on("wsrep_cluster_state_uuid") => {
             let found = "innodb_flush_log_at_trx_commit is 0, so a crash of the server loses grants";
             Finding::refused("durability", Error::new(ErrorKind::Denied, found), "set innodb_flush_log_at_trx_commit=1")

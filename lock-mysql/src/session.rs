@@ -6,8 +6,9 @@ use crate::connection::{Connection, Row};
 use crate::error::{code, read_only};
 use crate::variables::Variables;
 
-/// Overrides the server's defaults. Without the timeouts, statements that wait for a lock would outlive their
-/// connections, and use up those of the server.
+/// The statements that override the server's defaults for a session. Without the two timeouts, a statement that waits
+/// for a row or table lock would keep waiting after its client has disconnected. Such statements would use up the
+/// server's connections.
 const SETUP: [&str; 3] = [
     "SET NAMES utf8mb4",
     "SET SESSION autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', sql_select_limit = 1000000, \
@@ -25,11 +26,13 @@ const GALERA_SYNCED: &str = "4";
 pub(crate) struct Session {
     pub(crate) connection: Connection,
     pub(crate) server: String,
-    /// Whether replicas execute the text of its statements.
+    /// Whether the server has statement-based logging, with which replicas execute the text of this session's
+    /// statements.
     pub(crate) logs_statements: bool,
     /// See [`Variables::identity`].
     pub(crate) identity: String,
-    /// Whether the server is a Galera node that may not apply writes, as during a backup.
+    /// Whether the server is a Galera node that might not be applying the cluster's writes, for example during a
+    /// backup.
     pub(crate) is_desynced: bool,
     pub(crate) is_in_cluster: bool,
 }
@@ -68,7 +71,8 @@ impl Session {
             self.connection.query(&["SET SESSION wsrep_sync_wait = 1".into()]).await?;
         } else if variables.is_on("group_replication_group_name") {
             if checks_replication {
-                // A member is writable before it joins. This function fails until then, and needs no permission.
+                // A member accepts writes even before it has joined its group. The SQL function below fails until the
+                // member has joined, and needs no permission.
                 let result = self.connection.query(&["SELECT group_replication_get_write_concurrency()".into()]).await;
                 result.map_err(|error| error.in_context("the server is not in its replication group"))?;
             }
@@ -81,9 +85,11 @@ impl Session {
         Ok(())
     }
 
-    /// Returns whether the server is replicating. MySQL reveals that only to an account with `REPLICATION CLIENT`.
+    /// Returns whether the server is replicating from another one. MySQL reveals that only to an account with
+    /// `REPLICATION CLIENT`. For any other account, this returns `false`.
     async fn is_replica(&mut self, variables: &Variables) -> Result<bool> {
-        if !variables.get("Slaves_running").is_empty() {
+        let has_status_variable = !variables.get("Slaves_running").is_empty();
+        if has_status_variable {
             return Ok(variables.is_on("Slaves_running"));
         }
         match self.connection.query(&["SHOW REPLICA STATUS".into()]).await {

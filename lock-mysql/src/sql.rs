@@ -10,7 +10,8 @@ pub(crate) const PAGE: usize = 256;
 /// of daylight saving time.
 const NOW: &str = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))";
 
-/// Checks `read_only`, which the server does not enforce for an administrator. In MariaDB 12 its values are words.
+/// A condition that is true if `read_only` is off. The server does not enforce that flag for an administrator, so the
+/// statements check it themselves. In MariaDB 12, its values are words rather than numbers.
 const IS_WRITABLE: &str = "CAST(@@global.read_only AS BINARY) IN ('0', 'OFF')";
 
 /// `delete_after` is rounded up to 10 minutes, so that most writes leave its index unchanged.
@@ -58,7 +59,8 @@ pub(crate) fn grant(table: &str, user: &str, host: &str) -> String {
     format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {table} TO {user}@{host};\n")
 }
 
-/// Selects one row, even if there is no record: the time, whether the server is writable, the version and the record.
+/// Selects the server's time, whether the server is writable, the version and the record. The result always has one
+/// row, even if there is no record.
 pub(crate) fn read(key: Option<&Key>) -> String {
     match key {
         Some(key) => {
@@ -68,7 +70,8 @@ pub(crate) fn read(key: Option<&Key>) -> String {
     }
 }
 
-/// Changes one row, or none after a conflict. The new version is the record's nonce.
+/// Returns a statement that changes one row, or none if there is a conflict. The row's new version is the record's
+/// nonce.
 pub(crate) fn write(key: &Key, previous: Option<&Vec<u8>>, record: &Record) -> String {
     let name = literal(key.name.as_str());
     let version = literal(&record.nonce);
@@ -80,9 +83,9 @@ pub(crate) fn write(key: &Key, previous: Option<&Vec<u8>>, record: &Record) -> S
         None => "NULL".to_owned(),
     };
     match previous.map(literal) {
-        Some(previous) => format!(
+        Some(previous_version) => format!(
             "UPDATE {TABLE} SET version = {version}, record = {text}, held_until = {held_until}, \
-             delete_after = {delete_after} WHERE {} AND version = {previous} AND {IS_WRITABLE}",
+             delete_after = {delete_after} WHERE {} AND version = {previous_version} AND {IS_WRITABLE}",
             has_key(key),
         ),
         None => insert(&format!("'{}', {name}, {version}, {text}, {held_until}, {delete_after}", key.kind.as_str())),
@@ -101,7 +104,8 @@ pub(crate) fn permission_checks() -> [String; 3] {
     [insert("'', '', '', '', 0, 0"), update, delete].map(|sql| sql + " AND FALSE")
 }
 
-/// Removes the condition of a write that would be false on the replicas, if they execute its text.
+/// Removes the `IS_WRITABLE` condition from a write. With statement-based logging, replicas execute the text of each
+/// write. They are read-only, so the condition would be false there.
 pub(crate) fn replicable(statement: &str) -> String {
     if statement.starts_with("SELECT") { statement.into() } else { statement.replace(IS_WRITABLE, "TRUE") }
 }
@@ -113,23 +117,25 @@ fn select(kind: Kind, condition: &str) -> String {
     )
 }
 
-/// Selects the next watermarks, or the next locks that are held at `now`.
+/// Selects one page of the records whose names start with `prefix` and sort after `after`. For locks, it selects only
+/// those that are held at `now`.
 pub(crate) fn list(kind: Kind, prefix: &str, after: &[u8], now: ServerTime) -> String {
     let first = literal(prefix);
-    // No UTF-8 text has the byte 0xff, so all names with the prefix sort before this.
+    // No UTF-8 text has the byte 0xff, so all names with the prefix sort before `end`.
     let end = literal([prefix.as_bytes(), b"\xff"].concat());
     let after = literal(after);
     let held_until = if kind == Kind::Lock { now.as_micros() } else { 0 };
     select(kind, &format!("name >= {first} AND name < {end} AND name > {after} AND held_until >= {held_until}"))
 }
 
-/// The last version of a lock that the client has read, which is empty if it has read none.
+/// A lock's name, and the last version of it that the client has read. `version` is empty if the client has not read
+/// the lock yet.
 pub(crate) struct KnownVersion {
     pub(crate) name: Vec<u8>,
     pub(crate) version: Vec<u8>,
 }
 
-/// Selects those of the locks that now have another version.
+/// Selects each lock in `known` whose version has changed.
 pub(crate) fn changed(known: &[KnownVersion]) -> String {
     let names = literals(known.iter().map(|lock| &lock.name));
     let versions = literals(known.iter().map(|lock| &lock.version));
@@ -144,9 +150,11 @@ pub(crate) fn unused(now: ServerTime) -> String {
     )
 }
 
-/// Deletes those of the rows that are still unused. A scan would also lock the rows that are in use.
+/// Deletes the rows with these keys, if they are still unused. The statement forces the primary key, because a scan
+/// would also lock the rows that are in use.
 pub(crate) fn delete(keys: &[[Vec<u8>; 2]], now: ServerTime) -> String {
-    let keys = keys.iter().map(|[kind, name]| format!("kind = {} AND name = {}", literal(kind), literal(name)));
-    let condition = format!("({}) AND delete_after < {}", Vec::from_iter(keys).join(" OR "), now.as_micros());
+    let key_conditions =
+        keys.iter().map(|[kind, name]| format!("kind = {} AND name = {}", literal(kind), literal(name)));
+    let condition = format!("({}) AND delete_after < {}", Vec::from_iter(key_conditions).join(" OR "), now.as_micros());
     format!("DELETE {TABLE} FROM {TABLE} FORCE INDEX (PRIMARY) WHERE {condition} AND {IS_WRITABLE}")
 }

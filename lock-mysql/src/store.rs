@@ -14,7 +14,8 @@ use crate::table::{Table, Version, decode};
 use crate::watch::Watches;
 use crate::{preflight, sql};
 
-/// A client's first insertion sweeps too, so even short-lived clients can delete more rows than they add.
+/// A client sweeps the table for unused rows once per this many insertions. It also sweeps on its first insertion, so
+/// even short-lived clients can delete more rows than they add.
 const INSERTIONS_PER_SWEEP: usize = 32;
 
 /// A lock backend that stores locks in MySQL or MariaDB. `MySqlBackend::new` takes a [`MySqlConfig`].
@@ -45,7 +46,7 @@ impl Store for TableStore {
                           than clock_skew";
         let mut properties = Properties::new(assumption, Duration::from_micros(1));
         properties.clock_skew = self.table.pool.dialer.config.clock_skew;
-        // Concurrent calls share requests, so they need no more connections.
+        // Concurrent calls are batched into shared requests, so a high concurrency needs no additional connections.
         properties.holder_concurrency = 128;
         properties.has_cheap_writes = true;
         properties

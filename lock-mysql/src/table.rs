@@ -9,7 +9,8 @@ use crate::sql;
 
 pub(crate) type Version = Vec<u8>;
 
-/// The lock table. It reads as empty until the first write creates it, unless the client must not create it.
+/// The lock table. By default, a missing table reads as empty, and the first write creates it. With
+/// `create_schema=false`, a missing table is an error.
 #[derive(Clone)]
 pub(crate) struct Table {
     pub(crate) pool: Arc<Pool>,
@@ -44,12 +45,15 @@ impl Table {
         Ok(Snapshot::new(ServerTime::from_micros(now), stored))
     }
 
-    /// Returns the number of changed rows. The table is created only once a statement has failed without it, since
-    /// `CREATE TABLE IF NOT EXISTS` needs a permission even if the table exists.
+    /// Runs a write, and returns the number of changed rows.
+    ///
+    /// If the write fails because the table is missing, creates the table and retries. The table is not created in
+    /// advance, since `CREATE TABLE IF NOT EXISTS` needs a permission even if the table exists.
     pub(crate) async fn change(&self, sql: &str) -> Result<u64> {
         match self.pool.execute(sql).await {
             Err(error) if self.needs_creation(&error) => {
-                // This fails on a read-only server, where an administrator could otherwise create the table.
+                // The read fails if the server is read-only. Without this check, a client with an administrator's
+                // account would create the table on such a server.
                 self.read(None).await?;
                 self.pool.execute(&sql::create(sql::TABLE)).await?;
                 self.pool.execute(sql).await
@@ -73,7 +77,7 @@ pub(crate) fn decode(name: &[u8], version: Version, record: &[u8]) -> Stored<Ver
     Stored::new(version, decode_record(name, record))
 }
 
-/// A record is damaged if it is in the row of another name.
+/// Decodes the record in the row for `name`. The record counts as damaged if it contains a different name.
 fn decode_record(name: &[u8], bytes: &[u8]) -> Result<Record, InvalidRecord> {
     let text = str::from_utf8(bytes).map_err(|_| InvalidRecord::Damaged)?;
     let record = Record::decode(text)?;

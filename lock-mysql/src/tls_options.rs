@@ -16,12 +16,14 @@ pub(crate) fn policy(url: &LockUrl, settings: &mut Settings<'_>) -> Result<TlsPo
     Ok(TlsPolicy { mode, settings: tls })
 }
 
-/// The options as the URL states them, before they are checked against each other. `None` means that one is not set.
+/// The options as the URL states them, before they are checked against each other. A field is `None` if the URL does
+/// not set that option.
 struct TlsOptions {
     mode: Option<Mode>,
     verifies: Option<bool>,
     verifies_name: Option<bool>,
-    /// Whether the spelling of the `ca` option implies that the host's name is verified too.
+    /// Whether the CA file is given as `ca` or `ssl_ca`. These two spellings imply that the host name is verified too,
+    /// whereas the other spellings imply only `VERIFY_CA`.
     ca_implies_name: bool,
     files: Tls,
 }
@@ -97,8 +99,8 @@ impl TlsOptions {
     }
 }
 
-/// Reads the two flags for the host's name in Python's drivers, where either one turns the check on. They are ignored
-/// if `tls_verify` is set.
+/// Reads the two flags with which Python's drivers control the verification of the host name. If either is true, the
+/// name is verified. Both are ignored if `tls_verify` is set.
 fn verifies_name(settings: &mut Settings<'_>) -> Result<Option<bool>> {
     let checks_hostname = unlisted_flag(settings, "ssl_check_hostname")?;
     let verifies_identity = unlisted_flag(settings, "ssl_verify_identity")?;
@@ -143,12 +145,13 @@ fn named_mode(settings: &mut Settings<'_>) -> Result<Option<Mode>> {
     }
 }
 
-/// Reads the options that JDBC's drivers had before `sslMode`. As in those drivers, a named mode overrides them.
+/// Reads the options that JDBC's drivers had before `sslMode` was introduced. As in those drivers, they apply only if
+/// `named_mode` finds no mode.
 fn jdbc_mode(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Option<Mode>> {
     let use_ssl = settings.unlisted("useSSL").or_else(|| settings.unlisted("useSsl"));
     let is_required = unlisted_flag(settings, "requireSSL")? == Some(true);
-    let trusts = unlisted_flag(settings, "trustServerCertificate")?;
-    let verifies = unlisted_flag(settings, "verifyServerCertificate")?.or(trusts.map(|trusts| !trusts));
+    let trusts_any_certificate = unlisted_flag(settings, "trustServerCertificate")?;
+    let verifies = unlisted_flag(settings, "verifyServerCertificate")?.or(trusts_any_certificate.map(|trusts| !trusts));
     let mode = use_ssl.map(|value| parse_mode(settings, value)).transpose()?;
 
     if mode == Some(Mode::Disabled) {
@@ -157,7 +160,8 @@ fn jdbc_mode(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Option<Mode>>
     if verifies == Some(true) {
         return Ok(Some(Mode::VerifyIdentity));
     }
-    // `useSSL=true` parses as `VerifyIdentity`. It verifies the server in MariaDB's driver, but not in Connector/J.
+    // `parse_mode` turns `useSSL=true` into `VerifyIdentity`. That is right for MariaDB's driver. Connector/J does not
+    // verify the server for this option, so the mode is lowered to `Required` for its URLs.
     let is_connector_j = url.scheme() == "jdbc+mysql" || is_required;
     let skips_verification = is_connector_j || verifies == Some(false);
     match mode {
@@ -198,7 +202,7 @@ pub(crate) fn aliased_flag(
     Ok(found)
 }
 
-/// Reads a flag of another driver, which may have Python's spelling.
+/// Reads a flag of another driver. The value's case is ignored, since Python writes `True` and `False`.
 fn unlisted_flag(settings: &mut Settings<'_>, name: &'static str) -> Result<Option<bool>> {
     match settings.unlisted(name).map(str::to_ascii_lowercase).as_deref() {
         None => Ok(None),

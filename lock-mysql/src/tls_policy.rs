@@ -23,7 +23,7 @@ pub(crate) enum Mode {
 #[derive(Clone, Debug)]
 pub(crate) struct TlsPolicy {
     pub(crate) mode: Mode,
-    /// For a mode below `VerifyCa`, these have verification turned off.
+    /// The TLS settings. Their verification is turned off if `mode` is weaker than `VerifyCa`.
     pub(crate) settings: Tls,
 }
 
@@ -56,7 +56,7 @@ impl TlsPolicy {
         }
     }
 
-    /// Adds the setting that helps, if a handshake has failed because of TLS or for lack of it.
+    /// If a handshake has failed because of TLS or for lack of it, adds a hint that names the setting to change.
     pub(crate) fn explain(&self, error: Error) -> Error {
         let hint = match (tls_fault(&error), code(&error)) {
             (Some(TlsFault::Name), _) => {

@@ -11,7 +11,8 @@ const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Rpl_semi_sync_
     'Rpl_semi_sync_master_status', 'Rpl_semi_sync_source_clients', 'Rpl_semi_sync_source_status', 'Slaves_running', \
     'wsrep_cluster_state_uuid', 'wsrep_local_state', 'wsrep_ready')";
 
-/// A server's settings and status. Reading them needs no permission, and each server has only some of them.
+/// A server's system variables and status variables. Reading them needs no permission. A server has only some of the
+/// variables that the queries name.
 pub(crate) struct Variables(HashMap<String, String>);
 
 impl Variables {
@@ -21,7 +22,8 @@ impl Variables {
         let mut variables = HashMap::new();
         for row in rows {
             let [name, value, ..] = &row[..] else { continue };
-            // MySQL has two names for the variables of semi-synchronous replication.
+            // Each variable of semi-synchronous replication has one name with "master" and one with "source". Store it
+            // under the latter.
             let name = String::from_utf8_lossy(name).replace("master", "source");
             variables.insert(name, String::from_utf8_lossy(value).into_owned());
         }
@@ -43,7 +45,8 @@ impl Variables {
         names.into_iter().find(|name| self.is_on(name)).map(|name| self.get(name))
     }
 
-    /// Returns a value that is equal on servers whose writes conflict with each other.
+    /// Returns a value that identifies the server's data. Two hosts have the same identity if they are the same server
+    /// or members of one cluster. In both cases, a write on one conflicts with a write on the other.
     pub(crate) fn identity(&self) -> String {
         match self.cluster() {
             Some(cluster) => cluster.into(),

@@ -55,7 +55,8 @@ impl Watches {
         }
     }
 
-    /// Removes the names without waiters, and returns `None` if none is left.
+    /// Stops watching the names that have no waiters, and returns the known versions of the others. Returns `None` if
+    /// no name is left.
     fn known_versions(&self) -> Option<Vec<KnownVersion>> {
         let mut names = lock(&self.0);
         names.retain(|_, latest| !latest.is_closed());
