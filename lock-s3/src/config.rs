@@ -5,7 +5,7 @@ use lock_net::http::Endpoint;
 use lock_net::{HAS_TLS, tls_settings};
 use object_store::path::Path;
 
-/// Leaves room for a lock's name in a key of 1,024 bytes.
+/// S3 limits an object's key to 1,024 bytes. This limit on the prefix leaves room for a lock's name.
 const MAX_PREFIX_BYTES: usize = 700;
 
 /// The bucket and prefix of an [`S3Backend`](crate::S3Backend), and its options.
@@ -19,7 +19,8 @@ pub struct S3Config {
     pub(crate) path_style: Option<bool>,
     pub(crate) keys: Option<AccessKey>,
     pub(crate) tls: Tls,
-    /// Set by [`with_tls`](Self::with_tls). The endpoint can be checked only once the environment has been read.
+    /// Set by [`with_tls`](Self::with_tls). The setter cannot check for `https://` itself, because the endpoint is
+    /// known only once the environment has been read.
     pub(crate) requires_tls: bool,
     pub(crate) uses_proxy: Option<bool>,
     pub(crate) sse: Option<String>,
@@ -30,10 +31,10 @@ pub struct S3Config {
 /// The keys in the configuration itself, as opposed to those of the environment.
 #[derive(Clone, Debug)]
 pub(crate) struct AccessKey {
-    /// Empty if a provider is expected to supply it.
+    /// The access key ID. It is empty if the password provider is expected to supply it.
     pub(crate) id: Secret,
     pub(crate) secret: Password,
-    /// Completes the sentence "the keys are from".
+    /// The source of the keys, such as "the URL". A finding shows it after the words "the keys are from".
     pub(crate) origin: &'static str,
 }
 
@@ -97,8 +98,8 @@ impl S3Config {
     /// Signs requests with the access key ID `user` and the secret access key `password`, instead of the keys from the
     /// URL or the environment. A [provider](Password::Provider) may return another ID, and a session token.
     ///
-    /// As with keys in the URL, a profile's endpoint then no longer applies. **Set the URL's `endpoint` instead**, or
-    /// the client uses another server than those that get their keys from the profile.
+    /// As with keys in the URL, the endpoint in an AWS profile then no longer applies. **Set the URL's `endpoint`
+    /// instead.** Otherwise this client uses a different server from the clients that get their keys from the profile.
     ///
     /// URL: `KEY_ID:SECRET@`, or `KEY_ID@` with the option `password_file`.
     #[must_use]

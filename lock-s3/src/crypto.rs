@@ -1,11 +1,12 @@
-//! The hashes for request signatures. Those of `object_store` would select a TLS provider, and need a C compiler.
+//! The hash functions for request signatures. `object_store` has its own, but enabling them would select a TLS provider
+//! and require a C compiler.
 use hmac::{Hmac, KeyInit};
 use object_store::client::{CryptoProvider, DigestAlgorithm, DigestContext, HmacContext, Signer, SigningAlgorithm};
 use object_store::{Error, Result};
 use sha2::Sha256;
 use sha2::digest::{FixedOutput, Update};
 
-/// Signature Version 4 uses only SHA-256.
+/// Ignores the requested digest algorithm, since Signature Version 4 uses only SHA-256.
 #[derive(Debug)]
 pub(crate) struct Crypto;
 

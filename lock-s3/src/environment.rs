@@ -17,11 +17,13 @@ pub(crate) struct Environment {
 
 impl Environment {
     pub(crate) fn current() -> Self {
-        let text = env::vars_os().map(|(name, value)| (name.display().to_string(), value.display().to_string()));
-        Self { variables: text.filter(|(name, _)| name.starts_with("AWS_")).collect(), home: env::home_dir() }
+        let all_variables =
+            env::vars_os().map(|(name, value)| (name.display().to_string(), value.display().to_string()));
+        Self { variables: all_variables.filter(|(name, _)| name.starts_with("AWS_")).collect(), home: env::home_dir() }
     }
 
-    /// CI systems clear a variable by making it empty.
+    /// Returns the value of a variable. An empty one counts as unset, since CI systems clear a variable by making it
+    /// empty.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
@@ -57,7 +59,7 @@ impl Environment {
     }
 }
 
-/// `object_store` panics on a URL that this parser rejects.
+/// Validates a URL before it is passed to `object_store`, which would panic on a URL that `Url::parse` rejects.
 pub(crate) fn parse_url(url: &str, what: &str) -> Result<Url> {
     Url::parse(url).map_err(|error| invalid(format!("cannot use {what}: {error}")))
 }

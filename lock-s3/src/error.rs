@@ -1,4 +1,5 @@
-//! The error for each response. Neither a whole body nor an error of `object_store` is shown: both can contain tokens.
+//! Converts failed responses to errors. A message never includes a whole response body or the text of an `object_store`
+//! error, because both can contain tokens.
 use std::iter;
 
 use hyper::body::Bytes;
@@ -16,26 +17,27 @@ const REJECTED_CREDENTIALS: [&str; 6] = [
     "TokenRefreshRequired",
 ];
 
-/// These come with status 400, but a retry can succeed.
+/// The error codes after which a retry can succeed, although they come with status 400.
 const TRANSIENT: [&str; 3] = ["IDPCommunicationError", "IncompleteBody", "RequestTimeout"];
 
-/// Like a redirect, these can name the bucket's region.
+/// The error codes whose responses can name the bucket's region, as a redirect does.
 const WRONG_REGION: [&str; 2] = ["AuthorizationHeaderMalformed", "IllegalLocationConstraintException"];
 
 /// How much of the server's own code and message an error includes.
 const MAX_DETAIL_LENGTH: usize = 500;
 
-/// The cause of an error that says how to change the request.
+/// A change with which a failed request could succeed. It is attached to the request's error as its source.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Correction {
     #[error("the bucket is in {0}")]
     Region(String),
-    /// Object Lock requires it.
+    /// The write has to include a checksum, which a bucket with Object Lock requires.
     #[error("writes need a checksum")]
     Checksum,
 }
 
-/// Accepts a success, a missing key or a conflict. `object_store` alone would treat any 404 as a missing key.
+/// Returns `Ok` for a success, a missing key or a conflict, and an error for any other response. Without this check,
+/// `object_store` would treat every 404 as a missing key.
 pub(crate) fn check(request: &Request<Bytes>, response: &Response<Bytes>) -> Result<()> {
     if response.status().is_success() {
         return Ok(());
@@ -170,7 +172,8 @@ pub(crate) fn lacks_permission(error: &Error) -> bool {
     error.kind() == ErrorKind::Denied && error.to_string().contains("AccessDenied")
 }
 
-/// Recovers the transport's error from that of `object_store`.
+/// Extracts the error that `Transport` returned from the `object_store` error that wraps it. If there is none, reports
+/// a malformed response.
 pub(crate) fn from_store(error: object_store::Error) -> Error {
     let mut causes = iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
     causes.find_map(|cause| cause.downcast_ref().cloned()).unwrap_or_else(|| malformed("valid content"))

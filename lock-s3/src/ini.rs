@@ -1,7 +1,7 @@
 //! Parses the files in `~/.aws`.
 //!
-//! The syntax is that of Python's `configparser`, which the AWS CLI uses. The parsers of the SDKs reject indented keys,
-//! and cut a `credential_process` at " ;".
+//! The syntax is that of Python's `configparser`, which the AWS CLI uses. The parsers of the AWS SDKs are unsuitable:
+//! they reject indented keys, and truncate a `credential_process` at " ;".
 use std::collections::HashMap;
 use std::io;
 use std::path::Path;
@@ -30,7 +30,7 @@ struct LastKey {
     indentation: usize,
 }
 
-/// Returns the sections of a file. As in the AWS CLI, a file that this user cannot open is empty.
+/// Returns the sections of a file. As in the AWS CLI, a file that this user cannot open is treated as empty.
 pub(crate) fn read(path: &Path) -> Result<Vec<NamedSection>> {
     use io::ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
 
@@ -46,7 +46,8 @@ pub(crate) fn read(path: &Path) -> Result<Vec<NamedSection>> {
     })
 }
 
-/// Returns a setting within the value of another one.
+/// Looks up `key` in a value that consists of `KEY = VALUE` lines, such as the value of `s3` in a `[services NAME]`
+/// section.
 pub(crate) fn nested<'a>(value: &'a str, key: &str) -> Option<&'a str> {
     let mut settings = value.lines().filter_map(|line| line.split_once('='));
     settings.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())

@@ -6,7 +6,8 @@ use crate::config::{S3Config, is_label};
 use crate::environment::parse_url;
 use crate::error::invalid;
 
-/// The prefixes of the regions outside AWS's main partition. The same name is another bucket in each partition.
+/// The prefixes of the regions outside AWS's main partition. The same bucket name refers to a different bucket in each
+/// partition.
 const PARTITIONS: [&str; 5] = ["cn-", "eusc-", "eu-iso", "us-gov-", "us-iso"];
 
 #[derive(Clone, PartialEq, Eq)]
@@ -16,7 +17,7 @@ pub(crate) struct Location {
 }
 
 impl Location {
-    /// Without a `server`, it is Amazon S3.
+    /// If `server` is `None`, the location is Amazon S3 in `region`.
     pub(crate) fn new(server: Option<Endpoint>, region: Option<&str>) -> Result<Self> {
         let region = region.unwrap_or("us-east-1");
         if !is_label(region) {
@@ -38,7 +39,7 @@ impl Location {
         is_amazon_s3(&self.server.address.host)
     }
 
-    /// Returns whether a bucket's name means the same bucket in both.
+    /// Returns whether a bucket name refers to the same bucket at both locations.
     pub(crate) fn has_same_buckets(&self, other: &Self) -> bool {
         if self.is_amazon() && other.is_amazon() {
             return partition(&self.server.address.host) == partition(&other.server.address.host);
@@ -46,7 +47,10 @@ impl Location {
         self.server.address == other.server.address && self.server.path == other.server.path
     }
 
-    /// Returns the location of the same buckets in another region. Only Amazon has a known server for each.
+    /// Returns the location of the same buckets in another region. The host changes only for Amazon S3, since the
+    /// regional hosts of other servers are unknown.
+    ///
+    /// Returns `None` if `region` is invalid, changes nothing, or has different buckets.
     pub(crate) fn in_region(&self, region: &str) -> Option<Self> {
         if !is_label(region) {
             return None;
@@ -68,7 +72,8 @@ impl Location {
 
     /// Returns the URL to which a key is appended.
     pub(crate) fn bucket(&self, config: &S3Config) -> Result<Endpoint> {
-        // A wildcard certificate covers only one label.
+        // The bucket's name can be part of the host name only if it is a single DNS label, since a wildcard certificate
+        // covers only one label.
         let fits_host = config.bucket.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
         let supports_host_style = self.is_in_aws() && fits_host;
         let uses_path_style = config.path_style.unwrap_or(!supports_host_style);
@@ -91,7 +96,8 @@ fn partition(host: &str) -> Option<&str> {
     PARTITIONS.into_iter().find(|prefix| region.starts_with(prefix))
 }
 
-/// Returns whether `host` is a public endpoint of S3. Other names in its domain lead to the servers of AWS customers.
+/// Returns whether `host` is a public endpoint of S3. Checking the domain is not enough, because other names under
+/// `amazonaws.com` lead to the servers of AWS customers.
 fn is_amazon_s3(host: &str) -> bool {
     let Some(name) = host.strip_suffix(".cn").unwrap_or(host).strip_suffix(".amazonaws.com") else { return false };
     match name.split('.').collect::<Vec<_>>()[..] {

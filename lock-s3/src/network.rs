@@ -12,7 +12,8 @@ use crate::transport::Transport;
 pub(crate) enum Authorities {
     System,
     Bundle(PathBuf),
-    /// For a client that would also work without the profile that names the bundle.
+    /// The system's certificates, and the bundle that a profile names. This applies if the client does not get its keys
+    /// from that profile, and so would also work without it.
     SystemAndBundle(PathBuf),
 }
 
@@ -28,7 +29,8 @@ impl Network {
         self.transport_on(self.router.route(endpoint)?, endpoint, tls).await
     }
 
-    /// The platform's services are on this host, so a proxy would return its own keys.
+    /// Returns a transport to the service that issues the keys of a container or an instance. It never uses a proxy:
+    /// the service is local to each host, so a proxy would return the keys of its own host.
     pub(crate) async fn local_transport(&self, endpoint: &Endpoint) -> Result<Transport> {
         self.transport_on(Route::default(), endpoint, Tls::new()).await
     }

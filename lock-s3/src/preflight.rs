@@ -1,4 +1,5 @@
-//! Checks the server with temporary objects. The headers of its responses reveal the bucket's settings.
+//! Checks the server by writing temporary objects. The headers of the server's responses also reveal the bucket's
+//! settings.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::transport::{Exchange, Trace};
 /// The resolution of the `Date` header.
 pub(crate) const CLOCK_STEP: Duration = Duration::from_secs(1);
 
-/// The numbers of rounds for a probe. The first round creates the object, and the second replaces it.
+/// The values for `Probe::rounds`. The first round creates the object, and the second replaces it.
 const CREATE_ONLY: u8 = 1;
 const CREATE_AND_REPLACE: u8 = 2;
 
@@ -54,7 +55,8 @@ pub(crate) async fn check(session: Arc<Session>, config: &S3Config) -> Result<Ve
 pub(crate) async fn check_conditions(session: &Arc<Session>, config: &S3Config, trace: Trace) -> Result<Vec<Finding>> {
     let mut result = probe(session, config, CREATE_AND_REPLACE, &trace).await;
     if result.as_ref().is_err_and(|error| error.to_string().contains(Probe::REJECTS_ALL)) {
-        // A proxy that resends the one successful write causes this too, which is no risk to mutual exclusion.
+        // The probe also sees every write rejected if a proxy resends the one successful write. Such a proxy is no risk
+        // to mutual exclusion, so run the probe once more.
         result = probe(session, config, CREATE_AND_REPLACE, &trace).await;
     }
     let passed = result?;
@@ -71,7 +73,8 @@ pub(crate) async fn check_conditions(session: &Arc<Session>, config: &S3Config, 
     Ok(findings)
 }
 
-/// MinIO with several pools accepts both of two creations, but only in some races.
+/// Checks repeatedly that only one of two concurrent creations of an object succeeds. MinIO with several pools can
+/// accept both, but only in some races, so a single probe could miss the fault.
 pub(crate) async fn race_creations(session: Arc<Session>, config: &S3Config) -> Result<()> {
     let trace = Trace::default();
     for _ in 0..RACE_BATCHES {
@@ -151,8 +154,10 @@ fn bucket_settings(exchanges: &[Exchange]) -> Vec<Finding> {
     findings
 }
 
-/// Warns if the time between two successful responses cannot explain the difference between their `Date` headers. No
-/// deadline depends on the `Date` of an error.
+/// Warns if the servers' clocks disagree by more than `clock_skew`. That shows when the `Date` headers of two responses
+/// differ by more than the time between those responses.
+///
+/// Only successful responses are compared, since no deadline depends on the `Date` of an error.
 fn clocks(exchanges: &[Exchange], clock_skew: Duration) -> Option<Finding> {
     let successes = || exchanges.iter().filter(|exchange| exchange.is_success);
     let mut skew = Duration::ZERO;
@@ -168,7 +173,8 @@ fn clocks(exchanges: &[Exchange], clock_skew: Duration) -> Option<Finding> {
     Some(Finding::warning("clocks", found, "a lock can expire early", "synchronize them, or raise clock_skew"))
 }
 
-/// Returns a lower bound on how far the server's clock in `one` is ahead of that in `other`.
+/// Returns a lower bound on how far the clock of the server that sent `one` is ahead of the clock of the server that
+/// sent `other`.
 fn clock_lead(one: &Exchange, other: &Exchange) -> Option<Duration> {
     let longest_gap = one.received.duration_since(other.sent);
     let latest_without_skew = other.time()? + CLOCK_STEP + longest_gap;

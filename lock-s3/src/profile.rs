@@ -31,7 +31,8 @@ impl SharedFiles {
         })
     }
 
-    /// Returns the profile that the environment selects. Only the default one may be missing.
+    /// Returns the profile that the environment selects. If a variable names a profile, that profile must exist. If
+    /// not, returns the default profile, which is empty if the files lack it.
     pub(crate) fn selected(&self, environment: &Environment) -> Result<Profile<'_>> {
         match environment.profile_name() {
             Some(name) => self.profile(name),
@@ -62,7 +63,7 @@ impl SharedFiles {
     }
 }
 
-/// The sections of one name in both files.
+/// A profile, which consists of the sections with its name in the config file and in the credentials file.
 #[derive(Clone)]
 pub(crate) struct Profile<'a> {
     pub(crate) name: String,
@@ -79,7 +80,8 @@ impl<'a> Profile<'a> {
         if value.is_empty() { None } else { Some(value) }
     }
 
-    /// Returns only the part in the file that sets `key`.
+    /// Returns the profile restricted to one file: the credentials file if that sets `key`, and otherwise the config
+    /// file.
     pub(crate) fn in_file_with(&self, key: &str) -> Self {
         match self.credentials {
             Some(section) if section.contains_key(key) => Self { config: None, ..self.clone() },

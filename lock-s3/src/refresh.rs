@@ -17,7 +17,7 @@ use crate::profile::SharedFiles;
 use crate::session::{Session, SessionOptions};
 use crate::target::Target;
 
-/// One for the region, and one for the checksum.
+/// How often a request is corrected and resent: at most once for the region, and once for the checksum.
 const MAX_CORRECTIONS: usize = 2;
 
 pub(crate) struct Sessions(Arc<Rotation<Source>>);
@@ -65,7 +65,7 @@ impl Sessions {
     }
 }
 
-/// What the first successful load has determined.
+/// The bucket's settings. The first successful load determines them, and later loads reuse them.
 struct Bucket {
     target: Target,
     environment: Environment,
@@ -87,7 +87,8 @@ impl Identity {
         Arc::clone(&lock(&self.session))
     }
 
-    /// A request that the server corrects has had no effect, so it is sent again.
+    /// Sends a request. If the server responds with a `Correction`, creates a session with the corrected options and
+    /// resends the request. That is safe because the rejected request has had no effect.
     async fn call<T, F: Future<Output = Result<T>>>(self: Arc<Self>, request: impl Fn(Arc<Session>) -> F) -> Result<T> {
         let mut session = self.session();
         for _ in 0..MAX_CORRECTIONS {
@@ -168,7 +169,8 @@ impl Load for Source {
     }
 }
 
-/// Without keys there are no findings, so the error has to mention a profile that was not used.
+/// Adds the warning about an ignored profile to an error from fetching the keys. The warning is normally a finding, but
+/// findings are reported only once the keys are loaded.
 fn explain(error: Error, target: &Target) -> Error {
     match &target.ignored_profile {
         Some(warning) => error.in_context(&warning.found),

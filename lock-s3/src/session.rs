@@ -24,7 +24,7 @@ pub(crate) struct SessionOptions {
 }
 
 impl SessionOptions {
-    /// Some other servers than Amazon's reject a checksum header.
+    /// Initially, only Amazon S3 gets a checksum header, since some other servers reject it.
     pub(crate) fn new(location: Location) -> Self {
         Self { sends_checksum: location.is_amazon(), location }
     }
@@ -76,7 +76,8 @@ impl Session {
             .with_credentials(Arc::new(StaticCredentialProvider::new(keys)))
             .with_region(&options.location.region)
             .with_bucket_name(&config.bucket)
-            // In this mode `object_store` uses the endpoint unchanged.
+            // `bucket` already includes the bucket's name, in its host or its path. In virtual-hosted mode,
+            // `object_store` uses that endpoint unchanged.
             .with_virtual_hosted_style_request(true)
             .with_endpoint(bucket.to_string())
             .with_disable_bulk_delete(true);
@@ -110,16 +111,20 @@ impl Session {
         Ok(Some(Object { e_tag, content }))
     }
 
+    /// Replaces the object if its ETag is `previous_e_tag`, or creates the object if `previous_e_tag` is `None`.
     /// Returns the new ETag, or `None` after a conflict.
     pub(crate) async fn put(
         self: Arc<Self>,
         path: &Path,
-        tag: Option<String>,
+        previous_e_tag: Option<String>,
         content: String,
         trace: &Trace,
     ) -> Result<Option<String>> {
-        let mode =
-            if tag.is_some() { PutMode::Update(UpdateVersion { e_tag: tag, version: None }) } else { PutMode::Create };
+        let mode = if previous_e_tag.is_some() {
+            PutMode::Update(UpdateVersion { e_tag: previous_e_tag, version: None })
+        } else {
+            PutMode::Create
+        };
         let options = PutOptions { mode, extensions: trace.extensions(), ..PutOptions::default() };
         match self.client.put_opts(path, content.into(), options).await {
             Ok(written) => Ok(Some(written.e_tag.ok_or_else(|| malformed("ETag"))?)),
@@ -128,7 +133,7 @@ impl Session {
         }
     }
 
-    /// Returns one page of the objects whose keys start with `prefix` and have no later slash.
+    /// Returns one page of the objects whose keys start with `prefix` and have no slash after that prefix.
     pub(crate) async fn list(
         self: Arc<Self>,
         prefix: &str,

@@ -19,7 +19,7 @@ use crate::{layout, preflight};
 const CONCURRENT_READS: usize = 16;
 
 /// A lock backend that stores locks in an S3 bucket. `S3Backend::new` takes an [`S3Config`], and reads the AWS
-/// environment variables. It reads `~/.aws` when it connects.
+/// environment variables. The backend reads `~/.aws` when it connects.
 pub type S3Backend = RecordBackend<BucketStore>;
 
 type Check = Shared<BoxFuture<'static, Result<Vec<Finding>>>>;
@@ -56,7 +56,8 @@ impl BucketStore {
         result
     }
 
-    /// Checks the server, unless that is in progress or has a verdict. A cancelled call does not stop the check.
+    /// Returns the preflight check of the server. Starts a new check unless one is in progress or has reached a
+    /// verdict. The check runs in its own task, so cancelling the caller does not stop it.
     fn check_once(&self) -> Check {
         let mut current = lock(&self.check);
         if let Some(check) = &*current
@@ -87,8 +88,8 @@ impl BucketStore {
     }
 }
 
-/// Returns whether a check has failed without a verdict. `Unsupported` is final, since a server that has failed a race
-/// could pass the next one by chance.
+/// Returns whether a check has failed without reaching a verdict on the server. An `Unsupported` error is a verdict,
+/// and the check is not repeated after it: a server that has failed one race could pass the next by chance.
 fn should_repeat(check: &Check) -> bool {
     matches!(check.peek(), Some(Err(error)) if error.kind() != ErrorKind::Unsupported)
 }
@@ -102,10 +103,11 @@ impl Store for BucketStore {
         let assumption = "all clients use one copy of the bucket, its conditional writes are atomic and durable, \
                           nothing else deletes or overwrites a lock's object, and the wall clocks of the servers agree \
                           within clock_skew and do not jump forward";
-        // Nothing is deleted: MinIO ignores the condition of a deletion, and that of a write to a deleted object.
+        // `can_delete` stays false, because deleting a record is unsafe on MinIO. MinIO ignores the condition on a
+        // deletion, and also the condition on a write to a deleted object.
         let mut properties = Properties::new(assumption, preflight::CLOCK_STEP);
         properties.clock_skew = self.config.clock_skew;
-        // An extension takes two round trips, often to another region.
+        // An extension takes two round trips, often to another region, so many have to run concurrently.
         properties.holder_concurrency = 64;
         properties
     }
@@ -124,7 +126,8 @@ impl Store for BucketStore {
         let Some(version) = self.call(put).await? else { return Ok(None) };
         let mut stored = Stored::new(version, Ok(record.clone()));
         if previous.is_none() {
-            // On Amazon S3, the `Date` of the preceding 404 is up to 2 s behind that of a success.
+            // The first grant counts from the time of this write, not from that of the preceding read. That read got a
+            // 404, and on Amazon S3 the `Date` of a 404 is up to 2 s behind the `Date` of a success.
             stored = stored.with_time(trace.time()?);
         }
         Ok(Some(stored))
@@ -135,15 +138,15 @@ impl Store for BucketStore {
         let prefix = layout::key_prefix(root, kind, prefix);
         let trace = Trace::default();
         let mut records = Vec::new();
-        let mut next = None;
+        let mut page_token = None;
         loop {
-            let mut page = self.call(|session| session.list(&prefix, next.clone(), &trace)).await?;
+            let mut page = self.call(|session| session.list(&prefix, page_token.clone(), &trace)).await?;
             page.result.objects.retain(|object| layout::needs_read(root, kind, object));
             let reads = stream::iter(page.result.objects).map(|object| self.get(kind, object.location));
             let snapshots: Vec<_> = reads.buffer_unordered(CONCURRENT_READS).try_collect().await?;
             records.extend(snapshots.into_iter().filter_map(|snapshot| snapshot.stored));
-            next = page.page_token.filter(|token| !token.is_empty());
-            if next.is_none() {
+            page_token = page.page_token.filter(|token| !token.is_empty());
+            if page_token.is_none() {
                 return Ok((trace.time()?, records));
             }
         }
@@ -158,6 +161,7 @@ impl Store for BucketStore {
 
     async fn diagnose(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
+        // The preflight check skips the probe on Amazon S3, so run it here.
         if self.sessions.loaded().is_some_and(|session| session.is_amazon()) {
             let probe = async |session| preflight::check_conditions(&session, &self.config, Trace::default()).await;
             match self.call(probe).await {

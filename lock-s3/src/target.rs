@@ -1,7 +1,8 @@
 //! Completes the URL from the AWS variables and the selected profile. Nothing here reads a file or opens a connection.
 //!
-//! Mutual exclusion must hold between clients that read profiles and clients that do not. So if the URL and the
-//! variables are enough to reach a bucket, a profile never leads to another one.
+//! Clients of older releases do not read profiles, and mutual exclusion must hold between those clients and this one.
+//! So if the URL and the variables are enough to reach a bucket, a profile never redirects the client to another
+//! bucket.
 use std::time::Duration;
 
 use lock_core::{Clock, Finding, Result};
@@ -15,30 +16,34 @@ use crate::location::Location;
 use crate::network::Authorities;
 use crate::profile::{Profile, SharedFiles};
 
-/// The AWS CLI replaces keys this long before they expire.
+/// Exported keys cause a warning if they expire within this time. The AWS CLI replaces keys this long before they
+/// expire.
 const EXPIRY_WARNING: Duration = Duration::from_secs(15 * 60);
 
-/// Where requests go, and how they are authenticated. A client keeps its first one.
+/// Where requests go, and how they are authenticated. Once a client has loaded its keys, its target never changes.
 pub(crate) struct Target {
     pub(crate) location: Location,
     pub(crate) keys: KeySource,
     pub(crate) authorities: Authorities,
-    /// Why the profile is not used, if the AWS CLI would use it.
+    /// A warning that explains why the profile is ignored. It is set only if the AWS CLI would use the profile.
     pub(crate) ignored_profile: Option<Finding>,
 }
 
 impl Target {
     pub(crate) fn resolve(config: &S3Config, environment: &Environment, files: Result<SharedFiles>) -> Result<Self> {
         let resolver = Resolver::new(config, environment)?;
-        let plain = resolver.without_profile()?;
+        let target_without_profile = resolver.without_profile()?;
         let profile = match &files {
             Ok(files) => files.selected(environment),
             Err(error) => Err(error.clone()),
         };
+        let needs_no_profile =
+            target_without_profile.keys.is_explicit() || environment.get("AWS_WEB_IDENTITY_TOKEN_FILE").is_some();
         let target = match profile {
-            Ok(profile) => resolver.with_profile(plain, &profile)?,
-            // These keys need no profile.
-            Err(_) if plain.keys.is_explicit() || environment.get("AWS_WEB_IDENTITY_TOKEN_FILE").is_some() => plain,
+            Ok(profile) => resolver.with_profile(target_without_profile, &profile)?,
+            // Explicit keys and a web identity need no profile, so a missing or unreadable profile is not an error for
+            // them.
+            Err(_) if needs_no_profile => target_without_profile,
             Err(error) => return Err(error),
         };
 
@@ -95,10 +100,11 @@ impl<'a> Resolver<'a> {
         } else if let Some(issuer) = Issuer::web_identity(self.environment)? {
             KeySource::Issued(issuer)
         } else if self.environment.get("AWS_PROFILE").is_some() {
-            // A client that does not read profiles refuses this variable, but ignores `AWS_DEFAULT_PROFILE`.
+            // Match the clients that do not read profiles. They fail if `AWS_PROFILE` is set, rather than use the role
+            // of the container or instance. They ignore `AWS_DEFAULT_PROFILE`, so it is not checked here.
             KeySource::Missing
         } else {
-            self.platform(&location)?
+            self.platform_role(&location)?
         };
         let authorities = match self.environment.get("AWS_CA_BUNDLE") {
             Some(file) => Authorities::Bundle(file.into()),
@@ -109,9 +115,9 @@ impl<'a> Resolver<'a> {
 
     /// Applies the profile to the target that the URL and the variables alone select.
     fn with_profile(&self, mut target: Target, profile: &Profile<'_>) -> Result<Target> {
-        let has_other_keys = !matches!(target.keys, KeySource::Missing);
-        if has_other_keys && !self.is_for_same_buckets(profile, &target) {
-            target.ignored_profile = Some(ignored(profile, &target));
+        let has_keys_without_profile = !matches!(target.keys, KeySource::Missing);
+        if has_keys_without_profile && !self.is_for_same_buckets(profile, &target) {
+            target.ignored_profile = Some(ignored_profile_warning(profile, &target));
             return Ok(target);
         }
 
@@ -120,9 +126,10 @@ impl<'a> Resolver<'a> {
             Authorities::System => profile.get("ca_bundle").map(|path| self.environment.expand_home(path)),
             _ => None,
         };
-        let supplies_keys = target.keys.yields_to(profile);
-        if has_other_keys && !supplies_keys {
-            // Another server than Amazon's may accept only the region that it gets without the profile.
+        let profile_supplies_keys = target.keys.yields_to(profile);
+        if has_keys_without_profile && !profile_supplies_keys {
+            // Use the profile's region only if no endpoint is configured. A server other than Amazon's may accept only
+            // the region that the client would send without the profile.
             if self.server.is_none() {
                 target.location = Location::new(None, self.region.or(profile.get("region")))?;
             }
@@ -131,7 +138,8 @@ impl<'a> Resolver<'a> {
             }
         } else {
             target.location = self.location_with(profile)?;
-            target.keys = if supplies_keys { KeySource::Profile } else { self.platform(&target.location)? };
+            target.keys =
+                if profile_supplies_keys { KeySource::Profile } else { self.platform_role(&target.location)? };
             if let Some(file) = bundle {
                 target.authorities = Authorities::Bundle(file);
             }
@@ -149,12 +157,14 @@ impl<'a> Resolver<'a> {
     }
 
     fn is_for_same_buckets(&self, profile: &Profile<'_>, target: &Target) -> bool {
-        let supplies_keys = target.keys.yields_to(profile);
-        let location = if supplies_keys { self.location_of_keys(profile, target) } else { self.location_with(profile) };
+        let profile_supplies_keys = target.keys.yields_to(profile);
+        let location =
+            if profile_supplies_keys { self.location_of_keys(profile, target) } else { self.location_with(profile) };
         location.is_ok_and(|location| location.has_same_buckets(&target.location))
     }
 
-    /// Returns where the profile's keys are valid: on its own server, whichever one the URL names.
+    /// Returns the location at which the profile's keys are valid. If the profile names a server, that is the location,
+    /// even if the URL names a different one.
     fn location_of_keys(&self, profile: &Profile<'_>, target: &Target) -> Result<Location> {
         let region = profile.get("region");
         match profile.endpoint("s3", self.environment) {
@@ -165,7 +175,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// Selects the role of the container, or else that of the instance.
-    fn platform(&self, location: &Location) -> Result<KeySource> {
+    fn platform_role(&self, location: &Location) -> Result<KeySource> {
         let issuer = match Issuer::container(self.environment)? {
             Some(container) => Some(container),
             None => Issuer::instance(self.environment, location.is_in_aws())?,
@@ -174,7 +184,7 @@ impl<'a> Resolver<'a> {
     }
 }
 
-fn ignored(profile: &Profile<'_>, target: &Target) -> Finding {
+fn ignored_profile_warning(profile: &Profile<'_>, target: &Target) -> Finding {
     let found =
         format!("{} is not used, since it is for another server than {}", profile.describe(), target.location.server);
     let remedy = if target.keys.is_explicit() {

@@ -1,4 +1,5 @@
-//! The HTTP client of `object_store`. Its own would hide the server's time, follow redirects and ignore our timeouts.
+//! The HTTP client that `object_store` is given. Its built-in client would hide the server's time, follow redirects and
+//! ignore our timeouts.
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
@@ -58,7 +59,7 @@ impl Trace {
 pub(crate) struct Transport {
     pub(crate) pool: Arc<Pool>,
     pub(crate) authorization: Option<HeaderValue>,
-    /// The token in each request, which an error response may repeat.
+    /// The token that each request includes. An error response may repeat it, so `send` masks it.
     pub(crate) secret: Option<Secret>,
     /// A probable cause to report if the server rejects the keys.
     pub(crate) hint: Option<&'static str>,
@@ -70,12 +71,13 @@ impl Transport {
     }
 
     pub(crate) fn builder(self) -> AmazonS3Builder {
-        // A resent write that had succeeded would be reported as a conflict.
+        // Turn off retries. If a write had succeeded and was resent, the copy would fail its condition, and the write
+        // would be reported as a conflict.
         let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
         AmazonS3Builder::new().with_http_connector(self).with_crypto_provider(Arc::new(Crypto)).with_retry(retry)
     }
 
-    /// Returns a success, a missing key or a conflict.
+    /// Sends a request. Returns the response if it is a success, a missing key or a conflict, and an error otherwise.
     pub(crate) async fn send(&self, request: HttpRequest) -> Result<Response<Bytes>> {
         let (mut head, body) = request.into_parts();
         if let Some(token) = &self.authorization {
@@ -120,7 +122,7 @@ impl HttpConnector for Transport {
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let mut response = self.send(request).await.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
-        // `object_store` requires it, also after a proxy has sent the body in chunks.
+        // `object_store` requires `Content-Length`, which is missing if a proxy has sent the body in chunks.
         let length = response.body().len();
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
         Ok(response.map(Into::into))

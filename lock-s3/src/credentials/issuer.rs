@@ -16,12 +16,14 @@ use crate::error::{from_store, invalid};
 use crate::profile::Profile;
 use crate::transport::Transport;
 
-/// Outside EC2, requests for instance metadata often get no response at all.
+/// The timeout for the instance metadata service. It is short because, outside EC2, requests to that service often get
+/// no response at all.
 const INSTANCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 const ECS_AGENT: &str = "169.254.170.2";
 
-/// Where a container's token may go without TLS: to the agents of ECS and EKS, and to this host.
+/// The hosts to which a container's authorization token may be sent without TLS: the agents of ECS and EKS, and the
+/// loopback addresses.
 const CONTAINER_HOSTS: [&str; 6] = [ECS_AGENT, "169.254.170.23", "[fd00:ec2::23]", "localhost", "127.0.0.1", "[::1]"];
 
 pub(crate) enum Issuer {
@@ -62,8 +64,10 @@ impl Issuer {
         Ok(Some(Self::Container { endpoint, path: url[Position::BeforePath..].to_owned(), token }))
     }
 
-    /// Without `allows_default_endpoint`, only a metadata service that the variables name is used. A server outside AWS
-    /// must not receive the instance's session token by default.
+    /// Returns the instance metadata service, unless it is disabled.
+    ///
+    /// If `allows_default_endpoint` is false, the service is used only if a variable names its endpoint. This keeps the
+    /// instance's session token from being sent to an S3 server outside AWS by default.
     pub(crate) fn instance(environment: &Environment, allows_default_endpoint: bool) -> Result<Option<Self>> {
         if environment.get("AWS_EC2_METADATA_DISABLED").is_some_and(|value| !value.eq_ignore_ascii_case("false")) {
             return Ok(None);
@@ -75,7 +79,7 @@ impl Issuer {
         }
     }
 
-    /// `profile` can set the endpoint of STS.
+    /// Requests keys from this issuer. `profile` is used only to look up the endpoint of STS.
     pub(super) async fn fetch(&self, services: &Services<'_>, profile: Option<&Profile<'_>>) -> Result<Keys> {
         match self {
             Self::WebIdentity { token_file, role, session } => {
@@ -96,7 +100,8 @@ async fn web_identity_keys(
     session: &str,
 ) -> Result<Keys> {
     let mut transport = services.transport(sts).await?;
-    // `object_store` reads the file again, but its errors cannot be shown.
+    // `object_store` reads the token file itself, but its errors cannot be shown, since they can contain tokens. So
+    // read the file here first, to report a useful error and to mask the token in error responses.
     let token = read(Password::InFile(PathBuf::from(token_file))).await;
     transport.secret = Some(token.map_err(|error| error.in_context("the web identity's token"))?);
 
@@ -147,7 +152,8 @@ fn to_keys(credential: &AwsCredential, origin: &str) -> Result<Keys> {
     Keys::new(&credential.key_id, &credential.secret_key, credential.token.as_deref(), origin)
 }
 
-/// `object_store` implements each protocol, but `transport` alone decides which server gets the requests.
+/// Requests keys with `object_store`, which implements the protocol of each issuer. Whatever URL it builds, the request
+/// goes to the server of `transport`.
 async fn request(transport: Transport, settings: &[(Setting, &str)]) -> Result<Arc<AwsCredential>> {
     let mut builder = transport.builder();
     for &(name, value) in settings {

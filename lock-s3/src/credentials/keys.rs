@@ -14,10 +14,11 @@ use crate::network::Network;
 use crate::profile::Profile;
 use crate::transport::Transport;
 
-/// Files may change, and the platforms replace their keys several minutes before they expire.
+/// How often keys are reloaded by default. That picks up changed files. It is also often enough for the keys of a
+/// container or an instance, which are replaced several minutes before they expire.
 const REREAD_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Temporary keys last an hour by default.
+/// The longest time between two refreshes of temporary keys. It is half of their default lifetime of an hour.
 const MAX_REFRESH_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
 /// The name under which an assumed role appears in CloudTrail, unless the configuration sets one.
@@ -25,13 +26,13 @@ pub(super) const SESSION_NAME: &str = "fencelock";
 
 pub(crate) struct Keys {
     pub(crate) credential: Arc<AwsCredential>,
-    /// Completes the sentence "the keys are from".
+    /// The source of the keys, such as "the instance's role". A finding shows it after the words "the keys are from".
     pub(crate) origin: String,
     pub(crate) refresh_after: Duration,
 }
 
 impl Keys {
-    /// `object_store` panics on a value that is invalid in a header.
+    /// Validates the ID and the token, since `object_store` panics on a value that is invalid in an HTTP header.
     pub(super) fn new(id: &str, secret: &str, token: Option<&str>, origin: impl Into<String>) -> Result<Self> {
         let is_printable = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic());
         let is_valid = !id.is_empty() && is_printable(id) && token.is_none_or(is_printable);
@@ -47,7 +48,8 @@ impl Keys {
         Self::new(keys.user.as_deref().unwrap_or(default_id), keys.password.expose(), token, origin)
     }
 
-    /// Schedules the refresh for half of the remaining time.
+    /// Schedules the refresh for when half of the time until `expiry` has passed, or after `MAX_REFRESH_INTERVAL` if
+    /// that is sooner.
     pub(super) fn expiring(self, expiry: Option<SystemTime>) -> Self {
         let left = match expiry {
             Some(expiry) => expiry.duration_since(Clock::wall()).unwrap_or_default(),
@@ -66,8 +68,8 @@ pub(crate) struct Services<'a> {
 }
 
 impl Services<'_> {
-    /// Returns the endpoint that the variables or the profile set for `service`, or else Amazon's own in `region`,
-    /// whose name starts with `aws_host`.
+    /// Returns the endpoint that the variables or the profile set for `service`. If they set none, returns Amazon's
+    /// endpoint in `region`. `aws_host` is the start of that endpoint's host name, such as `portal.sso`.
     pub(super) fn endpoint(
         &self,
         service: &str,

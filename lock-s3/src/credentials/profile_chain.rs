@@ -1,4 +1,4 @@
-//! Gets the keys of a profile, which may assume a role with those of another one.
+//! Gets the keys of a profile. A profile may assume a role with the keys of another profile, so profiles form a chain.
 use std::process::Command;
 
 use lock_core::Result;
@@ -28,7 +28,8 @@ impl SourceKind {
         if is_role { Some(Self::Role) } else { Self::without_role(profile) }
     }
 
-    /// The order is that of the AWS CLI.
+    /// Returns how the profile gets its keys, ignoring any role that it assumes. The sources are checked in the same
+    /// order as in the AWS CLI.
     fn without_role(profile: &Profile<'_>) -> Option<Self> {
         let has = |key| profile.get(key).is_some();
         let has_key_in_credentials_file =
@@ -77,10 +78,12 @@ pub(super) async fn fetch(selected: Profile<'_>, services: &Services<'_>, sso: &
 
 /// The profiles that lead to a source of keys.
 struct Chain<'a> {
-    /// Each gets its keys from the next.
+    /// The profiles that assume a role, starting with the selected profile. Each one uses the keys of the next, and the
+    /// final one uses the keys of `last`.
     roles: Vec<Profile<'a>>,
+    /// The profile that supplies the initial keys.
     last: Profile<'a>,
-    /// How `last` gets its keys. This is `Role` if it has a `credential_source`.
+    /// How `last` gets its keys. This is `Role` if `last` has a `credential_source`.
     kind: Option<SourceKind>,
 }
 
@@ -99,10 +102,12 @@ impl<'a> Chain<'a> {
             roles.push(profile.clone());
             match (profile.get("source_profile"), profile.get("credential_source")) {
                 (Some(source), None) => profile = profile.files.profile(source)?,
+                // A `credential_source` ends the chain.
                 (None, Some(_)) => break,
                 _ => return refuse("has a role_arn, so it needs either source_profile or credential_source"),
             }
-            // A source's own keys come before its role, so that a profile can be its own source.
+            // If the source profile has its own keys, use them and ignore its role. That allows a profile to name
+            // itself as its `source_profile`.
             let has_keys = profile.get(KEY_ID).is_some() || profile.get(SECRET_KEY).is_some();
             kind = if has_keys { SourceKind::without_role(&profile) } else { SourceKind::of(&profile) };
         }
@@ -111,7 +116,7 @@ impl<'a> Chain<'a> {
 }
 
 struct Sources<'a> {
-    /// Its endpoints apply to the whole chain.
+    /// The profile that the environment selects. Its endpoints apply to the whole chain.
     selected: &'a Profile<'a>,
     services: &'a Services<'a>,
     sso: &'a Sso,
@@ -125,7 +130,7 @@ impl Sources<'_> {
             SourceKind::WebIdentity => self.web_identity(profile).await,
             SourceKind::Sso => self.sso.fetch(profile, self.selected, self.services).await,
             SourceKind::Static => {
-                // The three values come from one file.
+                // The key ID, the secret key and the session token must all come from the same file.
                 let profile = profile.in_file_with(KEY_ID);
                 let secret = profile.get(SECRET_KEY).ok_or_else(|| invalid(format!("{SECRET_KEY} is not set")))?;
                 let token = profile.get("aws_security_token").or(profile.get("aws_session_token"));
@@ -137,7 +142,7 @@ impl Sources<'_> {
     }
 
     async fn web_identity(&self, profile: &Profile<'_>) -> Result<Keys> {
-        // The variables override the selected profile, but not a source.
+        // The variables override the settings of the selected profile, but not those of a `source_profile`.
         let get = |key: &str| match self.services.environment.get(&format!("AWS_{}", key.to_uppercase())) {
             Some(value) if profile.name == self.selected.name => Some(value.to_owned()),
             _ => profile.get(key).map(str::to_owned),
@@ -155,11 +160,11 @@ impl Sources<'_> {
         let issuer = match name.to_ascii_lowercase().as_str() {
             "ecscontainer" => Issuer::container(environment)?,
             "ec2instancemetadata" => {
-                // The profile requests the instance's role, whichever server it is for.
+                // The profile explicitly requests the instance's role, so allow that even for an S3 server outside AWS.
                 let allows_default_endpoint = true;
                 Issuer::instance(environment, allows_default_endpoint)?
             }
-            // Keys in the variables come before any profile, so there are none.
+            // The variables have no keys here. If they had any, the client would use those and not the profile.
             "environment" => None,
             _ => return Err(invalid("invalid credential_source: expected EcsContainer or Ec2InstanceMetadata")),
         };
@@ -189,11 +194,12 @@ impl Sources<'_> {
     }
 }
 
-/// Splits a command line into words, and returns none if its quotes are unbalanced.
+/// Splits a command line into words. Returns an empty list if the quotes are unbalanced.
 fn split_command(command_line: &str) -> Vec<String> {
-    // Windows paths have backslashes.
+    // Windows paths have backslashes. Double them, so that shlex does not treat them as escapes.
     let command_line = if cfg!(windows) { command_line.replace('\\', r"\\") } else { command_line.to_owned() };
-    // shlex treats a word that starts with `#` as a comment. So a NUL, which no command contains, stands in for it.
+    // shlex treats a word that starts with `#` as a comment. So replace each `#` with a NUL, which no command contains,
+    // and restore it after splitting.
     let words = shlex::split(&command_line.replace('#', "\0")).unwrap_or_default();
     words.iter().map(|word| word.replace('\0', "#")).collect()
 }

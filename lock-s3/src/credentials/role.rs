@@ -1,4 +1,4 @@
-//! Exchanges keys for those of a role.
+//! Assumes a role: sends a signed request to STS, which returns temporary keys for the role.
 use hyper::Request;
 use hyper::header::CONTENT_TYPE;
 use lock_core::{Result, Secret};
@@ -28,7 +28,7 @@ pub(super) async fn assume(
     let signer = AwsAuthorizer::new(&keys.credential, "sts", services.region).with_crypto(&Crypto);
     signer.try_authorize(&mut request, None).map_err(from_store)?;
 
-    // The signature covers the host in this spelling.
+    // The signature covers the host as `url` spells it, so the transport must use `url` and not `sts`.
     let mut transport = services.transport(&url.as_str().parse()?).await?;
     transport.secret = keys.credential.token.as_ref().map(Secret::new);
     let response = transport.send(request).await?;

@@ -34,7 +34,7 @@ impl KeySource {
         matches!(self, Self::Configured(..) | Self::Variables(_))
     }
 
-    /// Returns whether `profile` has a source that the AWS CLI prefers to this one.
+    /// Returns whether `profile` has a source of keys that the AWS CLI would use instead of `self`.
     pub(crate) fn yields_to(&self, profile: &Profile<'_>) -> bool {
         match self {
             Self::Configured(..) | Self::Variables(_) => false,

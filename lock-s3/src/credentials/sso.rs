@@ -24,15 +24,18 @@ use crate::error::invalid;
 use crate::network::Network;
 use crate::profile::Profile;
 
-/// The path under which reqsign finds the settings.
+/// The path that reqsign is given for its config file. No such file exists: `Adapter` returns the settings when reqsign
+/// reads this path.
 const SETTINGS: &str = "settings";
 
-/// Keeps a refreshed token, in case the cache cannot be written.
+/// reqsign's provider. It is reused because it keeps a refreshed token in memory, which is needed if the cache file
+/// cannot be written.
 #[derive(Default)]
 pub(crate) struct Sso(SSOCredentialProvider);
 
 impl Sso {
-    /// `selected` can set the endpoints.
+    /// Gets the keys for the SSO settings in `profile`. `selected` is the profile that the environment selects, and is
+    /// used only to look up the endpoints.
     pub(super) async fn fetch(
         &self,
         profile: &Profile<'_>,
@@ -108,7 +111,7 @@ struct Adapter {
     network: Network,
     /// The file from which reqsign has read the token.
     cache: Mutex<Option<PathBuf>>,
-    /// Why a request has failed. reqsign does not pass that on.
+    /// The error of the last failed request. It is stored here because reqsign does not return it to the caller.
     failure: Mutex<Option<Error>>,
 }
 
@@ -138,7 +141,7 @@ impl Adapter {
 
     async fn store_token(&self, response: Bytes) {
         let Some(path) = lock(&self.cache).clone() else { return };
-        // A read-only home directory must not fail the refresh.
+        // Ignore errors, so that the refresh also succeeds with a read-only home directory.
         let _ = spawn_blocking(move || sso_cache::update(&path, &response)).await;
     }
 }
@@ -170,7 +173,7 @@ impl fmt::Debug for Adapter {
     }
 }
 
-/// The name of a cached token is a SHA-1. SSO needs no other hash.
+/// Provides only SHA-1, from which reqsign derives the file name of a cached token. SSO needs no other hash.
 #[derive(Debug)]
 struct OnlySha1;
 

@@ -19,7 +19,8 @@ pub(super) fn read(path: &Path) -> io::Result<Value> {
     Ok(cached)
 }
 
-/// Stores the response to a refresh, as the AWS CLI does. The old refresh token may no longer work.
+/// Writes the tokens from a refresh response to the cache file, as the AWS CLI does. That is necessary because the old
+/// refresh token in the file may no longer work.
 pub(super) fn update(path: &Path, response: &[u8]) -> io::Result<()> {
     let response: Value = serde_json::from_slice(response)?;
     let Value::Object(mut cached) = read(path)? else { return Err(io::ErrorKind::InvalidData.into()) };
@@ -40,7 +41,7 @@ pub(super) fn update(path: &Path, response: &[u8]) -> io::Result<()> {
 fn replace_file(path: &Path, content: &str) -> io::Result<()> {
     let mut file = NamedTempFile::new_in(path.with_file_name(""))?;
     file.write_all(content.as_bytes())?;
-    // As root under sudo, this keeps the file readable for the user.
+    // Keep the file's owner. Otherwise, after a run as root under sudo, the user could no longer read the file.
     #[cfg(unix)]
     {
         use std::os::unix::fs::{MetadataExt, fchown};

@@ -1,4 +1,4 @@
-//! These only resolve a configuration. They send no request.
+//! These tests only resolve a configuration. They send no request.
 use lock_core::{Password, Secret, Tls};
 use lock_net::SharedTimeouts;
 use lock_net::http::{Programs, Router};
@@ -9,7 +9,8 @@ use crate::network::Network;
 
 const KEYS: &str = "ACCESS_KEY_ID=id SECRET_ACCESS_KEY=secret";
 
-/// `variables` lack their prefix `AWS_`.
+/// Resolves `config` with the given environment. `variables` is a space-separated list of `NAME=VALUE`, and `AWS_` is
+/// prepended to each name. `config_file` is the content of `~/.aws/config`.
 fn resolve_config(config: &S3Config, variables: &str, config_file: &str) -> Result<Target> {
     let home = tempfile::tempdir().unwrap();
     std::fs::create_dir(home.path().join(".aws")).unwrap();
@@ -140,7 +141,8 @@ fn a_profile_never_moves_a_client_that_has_other_keys_to_another_bucket() {
         (&format!("{KEYS} ENDPOINT_URL=https://r2"), "region = eu-west-1", "https://r2 us-east-1", false, false),
         (WEB, minio, AMAZON, false, true),
         ("CONTAINER_CREDENTIALS_RELATIVE_URI=/keys", minio, AMAZON, false, true),
-        // The instance may have a role. A nested lockctl gets the endpoint of the outer one.
+        // In the next rows, the instance's role counts as other keys, since the instance may have one. The row with
+        // `explicit` is the case of a nested lockctl, which gets the endpoint of the outer one.
         ("", minio, AMAZON, false, true),
         (explicit, minio, AMAZON, false, true),
         ("DEFAULT_PROFILE=default", minio, AMAZON, false, true),
@@ -154,8 +156,9 @@ fn a_profile_never_moves_a_client_that_has_other_keys_to_another_bucket() {
     ] {
         let config = format!("[default]\ncredential_process = keys\n{settings}");
         let target = resolve_config(&parse("s3://shop").unwrap(), variables, &config).unwrap();
-        let found = format!("{} {}", target.location.server, target.location.region);
-        let found = (&*found, matches!(target.keys, KeySource::Profile), target.ignored_profile.is_some());
+        let found_location = format!("{} {}", target.location.server, target.location.region);
+        let found =
+            (found_location.as_str(), matches!(target.keys, KeySource::Profile), target.ignored_profile.is_some());
         assert_eq!(found, (location, uses_profile, warns), "{variables}, {settings}");
     }
 }
@@ -165,7 +168,7 @@ fn a_profile_never_moves_a_client_that_has_other_keys_to_another_bucket() {
 async fn with_login_does_not_inherit_the_session_token_of_the_variables() {
     let config = parse("s3://shop").unwrap().with_login("new", Password::Given(Secret::new("hunter2")));
     let target = resolve_config(&config, &format!("{KEYS} SESSION_TOKEN=lambda"), "").unwrap();
-    // Any other source could send a request.
+    // Check the source before fetching the keys, since any other source could send a real request.
     assert!(matches!(target.keys, KeySource::Configured(_)));
 
     let variables = [("AWS_SESSION_TOKEN".to_owned(), "lambda".into())].into_iter().collect();
