@@ -12,11 +12,11 @@ use crate::history::{Event, History, Line, Probe, What};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// How long a grant may remain after the last call for it: the longest requested TTL, plus the backend's expiry
-    /// slack and the clock drift.
+    /// How long a grant may remain in the service after the last call that concerns it. This is the sum of the longest
+    /// requested TTL, the backend's expiry slack and the clock drift.
     pub lives: Duration,
-    /// How long after a client's last recorded event its last call may reach the service. This covers scheduling delays
-    /// in the client and the service on a busy machine.
+    /// The longest delay between a client's last recorded event and the arrival of its last call at the service. This
+    /// covers scheduling delays in the client and the service on a busy machine.
     pub late: Duration,
 }
 
@@ -34,9 +34,11 @@ struct Op<'a> {
     token: Option<FencingToken>,
     owner: Option<&'a str>,
     requested: BootTime,
-    /// The time by which all its entries must be removed, whatever their tokens. `None` if that is unknown.
+    /// The time by which all entries of this acquisition must be removed, whatever their tokens. `None` if that time is
+    /// unknown.
     removed_by: Option<BootTime>,
-    /// The same for the grant that the client received.
+    /// The time by which the grant that the client received must be removed, or `None` if that time is unknown. A
+    /// confirmed release can make this earlier than `removed_by`.
     grant_removed_by: Option<BootTime>,
 }
 
@@ -53,22 +55,23 @@ struct Observation<'a> {
 impl History {
     /// Returns a violation for each ghost lock: an entry that a probe found although no client could still own it.
     ///
-    /// An entry is a ghost lock if it is:
+    /// An entry is a ghost lock in each of these situations:
     ///
-    /// - a grant whose release was confirmed before the probe, or any entry of a process whose clients had closed by
-    ///   then;
-    /// - a grant whose acquisition ended in another way, or whose process died, more than [`Limits::lives`] plus
-    ///   [`Limits::late`] before the probe;
-    /// - a grant that no client received, if all acquisitions have ended under these rules, or if it was first seen so
-    ///   long ago that its client would have received or abandoned it.
+    /// - It is a grant whose release was confirmed before the probe.
+    /// - It belongs to a process whose clients had closed before the probe.
+    /// - It is a grant whose acquisition ended without a confirmed release, or whose process died. This must have
+    ///   happened more than [`Limits::lives`] plus [`Limits::late`] before the probe.
+    /// - It is a grant that no client received, and the rules above exclude every acquisition that could own it.
+    /// - It is a grant that no client received, and it was first seen so long ago that its client would have received
+    ///   or abandoned it.
     ///
-    /// Time during which a process was stopped does not count.
+    /// Time during which a process was stopped does not count towards these limits.
     pub fn ghosts(&self, limits: &Limits) -> Vec<Violation> {
         let timelines = self.timelines();
-        let mut ops: HashMap<&LockName, Vec<Op<'_>>> = HashMap::new();
+        let mut ops_by_lock: HashMap<&LockName, Vec<Op<'_>>> = HashMap::new();
         for events in self.by_acquisition().into_values() {
             let name = &events[0].name;
-            ops.entry(name).or_default().push(Op::new(events, &timelines, limits));
+            ops_by_lock.entry(name).or_default().push(Op::new(events, &timelines, limits));
         }
         let mut observations: BTreeMap<Observation<'_>, Vec<&Probe>> = BTreeMap::new();
         for probe in self.probes() {
@@ -78,18 +81,20 @@ impl History {
                 observations.entry(observation).or_default().push(probe);
             }
         }
+        // A grant that no client received could belong to any process, so the pauses of all processes apply to it.
         let all_processes = ProcessTimeline {
             stops: timelines.values().flat_map(|timeline| timeline.stops.iter().copied()).collect(),
             ..ProcessTimeline::default()
         };
         let mut ghosts = Vec::new();
         for (Observation { name, token, reader }, probes) in observations {
-            let ops = ops.get(name).map(Vec::as_slice).unwrap_or_default();
-            let own: Vec<_> = ops.iter().filter(|op| op.received(token, reader)).collect();
+            let ops = ops_by_lock.get(name).map(Vec::as_slice).unwrap_or_default();
+            let recipients: Vec<_> = ops.iter().filter(|op| op.received(token, reader)).collect();
             let mut evidence: Vec<Line> = Vec::new();
-            let worst = if own.is_empty() {
+            let worst = if recipients.is_empty() {
                 let first_probe = probes[0];
-                // An entry without a token lasts as long as its client waits, so it has no such bound.
+                // No client received this entry. If it is a grant, it must expire a bounded time after it was first
+                // seen. An entry without a token has no such bound, since it lasts as long as its client waits.
                 let unreceived_removed_by = if token.is_some() {
                     Some(unreceived_grant_expiry(first_probe.answered, &all_processes, limits))
                 } else {
@@ -98,8 +103,8 @@ impl History {
                 evidence.push(first_probe.clone().into());
                 most_overdue(&probes, |probe| earlier(unreceived_removed_by, all_removed_by(ops, probe)))
             } else {
-                evidence.extend(own.iter().flat_map(|op| &op.events).map(|event| Line::from((*event).clone())));
-                let removed_by = latest(own.iter().map(|op| op.grant_removed_by));
+                evidence.extend(recipients.iter().flat_map(|op| &op.events).map(|event| Line::from((*event).clone())));
+                let removed_by = latest(recipients.iter().map(|op| op.grant_removed_by));
                 most_overdue(&probes, |_| removed_by)
             };
             if let Some((duration, probe)) = worst {
@@ -111,33 +116,40 @@ impl History {
     }
 }
 
-/// Returns the time by which a grant that a probe found at `first_seen` must have expired, if no client received it.
+/// Returns the time by which a grant must have expired if no client received it. `first_seen` is when a probe first
+/// found the grant.
 fn unreceived_grant_expiry(first_seen: BootTime, timeline: &ProcessTimeline, limits: &Limits) -> BootTime {
+    // First the client receives or abandons the grant. Then its last call reaches the service, and then the grant
+    // expires.
     let abandoned_by = timeline.last_call(first_seen, limits.late) + limits.late;
     timeline.last_call(abandoned_by, limits.late) + limits.late + limits.lives
 }
 
-/// Returns the probe that saw the entry longest after it was `due` to be removed, and by how much.
+/// Of the `probes` that saw an entry, finds the one that was sent longest after the entry should have been removed.
+/// `due` returns that removal time for a probe, if it is known.
+///
+/// Returns how overdue the entry was, and the probe. Returns `None` if no probe saw the entry too late.
 fn most_overdue<'a>(probes: &[&'a Probe], due: impl Fn(&Probe) -> Option<BootTime>) -> Option<(Duration, &'a Probe)> {
     let too_late = probes.iter().filter_map(|probe| {
-        let due = due(probe)?;
-        if probe.sent > due { Some((probe.sent.since(due), *probe)) } else { None }
+        let due_at = due(probe)?;
+        if probe.sent > due_at { Some((probe.sent.since(due_at), *probe)) } else { None }
     });
     too_late.max_by_key(|(late, _)| *late)
 }
 
-/// Returns the time by which the entries of all acquisitions that could explain the probe must be removed.
+/// Returns the time by which every entry that the probe `seen` could have found must be removed. Only acquisitions that
+/// were requested by the time of the probe's response can own such an entry.
 fn all_removed_by(ops: &[Op<'_>], seen: &Probe) -> Option<BootTime> {
     latest(ops.iter().filter(|op| op.requested <= seen.answered).map(|op| op.removed_by))
 }
 
-/// Returns the latest time, or `None` if there is none or any is unknown.
+/// Returns the latest of `times`. Returns `None` if there are no times, or if any of them is unknown.
 fn latest(times: impl Iterator<Item = Option<BootTime>>) -> Option<BootTime> {
     let known_times: Vec<BootTime> = times.collect::<Option<_>>()?;
     known_times.into_iter().max()
 }
 
-/// Returns the earlier of the times that are known.
+/// Returns the earlier of two times, ignoring a time that is unknown.
 fn earlier(one: Option<BootTime>, other: Option<BootTime>) -> Option<BootTime> {
     one.into_iter().chain(other).min()
 }
@@ -212,7 +224,7 @@ mod tests {
         What::Granted { token: FencingToken::MAX, until: BootTime::from_boot(Duration::from_millis(1000)) }
     }
 
-    /// Probes that were sent at these times, took 2 ms each, and saw `token`.
+    /// Returns one probe for each send time in `when`. Each probe takes 2 ms and sees `token`.
     fn seen(token: Option<FencingToken>, when: &[u64]) -> Vec<Line> {
         when.iter().map(|millis| Probe::new(at(*millis), at(millis + 2), name(), vec![token]).into()).collect()
     }
@@ -296,9 +308,9 @@ mod tests {
         let other = stopped(650, 900);
         assert_eq!(ghost(&[&released, &one, &other, &seen(OWN, &[2000])]), None);
         assert_eq!(ghost(&[&released, &one, &other, &seen(OWN, &[2001])]), Some(1));
-        // This pause starts after the call must have arrived.
+        // This pause starts when the last call must already have reached the service, so it does not delay the expiry.
         assert_eq!(ghost(&[&released, &stopped(121, 600), &seen(OWN, &[1121])]), Some(1));
-        // The call is sent when the process resumes, however often it was stopped.
+        // The call is sent when the process resumes, no matter how many times the process was stopped before that.
         let twice = [became(Became::Stopped, 120), became(Became::Stopped, 130), became(Became::Running, 600)];
         assert_eq!(ghost(&[&released, &twice, &seen(OWN, &[1700])]), None);
         assert_eq!(ghost(&[&released, &twice, &seen(OWN, &[1701])]), Some(1));
@@ -323,7 +335,8 @@ mod tests {
 
     #[test]
     fn an_unreceived_grant_must_expire_even_while_a_client_waits() {
-        // The grant may be a waiter's, but that waiter would have received it long ago.
+        // The grant could belong to the waiter, but then the waiter would have received it long before the second
+        // probe.
         let waits = op(&[]);
         assert_eq!(ghost(&[&waits, &seen(Some(token(7)), &[100, 1302])]), None);
         assert_eq!(ghost(&[&waits, &seen(Some(token(7)), &[100, 1303])]), Some(1));
@@ -340,7 +353,7 @@ mod tests {
         assert!(text.contains("gets its release confirmed") && text.contains("0.040000 s  probe of"), "{text}");
     }
 
-    /// Checks random histories of a correct service, and of one that keeps a grant slightly too long.
+    /// Checks random histories of a correct service, and of a faulty service that keeps a grant slightly too long.
     #[test]
     fn random_histories_have_a_ghost_only_if_a_grant_remains_too_long() {
         for seed in 0..500 {

@@ -26,7 +26,7 @@ pub struct Hold {
     pub mode: Mode,
 }
 
-/// A token that is known to have been granted, and the source of that knowledge.
+/// A token that is known to have been granted, with when and how it became known.
 #[derive(Clone, Copy)]
 struct KnownToken<'a> {
     since: BootTime,
@@ -37,7 +37,9 @@ struct KnownToken<'a> {
 
 #[derive(Clone, Copy)]
 enum Source<'a> {
+    /// The acquisition with this ID received the token.
     Holder(u64),
+    /// This probe saw the token at the service.
     Service(&'a Probe),
 }
 
@@ -48,7 +50,8 @@ impl History {
         let mut by_lock: HashMap<&LockName, Vec<Hold>> = HashMap::new();
         for events in self.by_acquisition().values() {
             if let Some(mut hold) = Hold::from_events(events) {
-                // A dead process holds nothing, and a service that detects its death may grant the lock again.
+                // End the hold when its process last ran. A dead process holds nothing, and a service that detects the
+                // death is allowed to grant the lock again.
                 let timeline = timelines.get(&events[0].process());
                 if let Some(last_active) = timeline.and_then(ProcessTimeline::last_active) {
                     hold.end = hold.end.min(last_active);
@@ -62,6 +65,7 @@ impl History {
         by_lock
     }
 
+    /// Returns a violation if the `events` of one acquisition contain grants with different tokens.
     pub(crate) fn changed_token(&self, events: &[&Event]) -> Option<Violation> {
         let mut tokens = events.iter().filter_map(|event| match event.what {
             What::Granted { token, .. } => Some(token),
@@ -74,7 +78,8 @@ impl History {
         Some(self.violation(Oracle::TokenChanged, Duration::ZERO, &[events[0].op], None))
     }
 
-    /// A loss is final: after it, a client must not get a grant or an extension whose deadline is later than the loss.
+    /// Returns a violation if the `events` of one acquisition show that it claimed the lock after losing it. A loss is
+    /// final: no grant or extension that is recorded after the loss may have a deadline later than the loss.
     pub(crate) fn claim_after_loss(&self, events: &[&Event]) -> Option<Violation> {
         let lost = events.iter().find(|event| event.what == What::Lost)?.at;
         let ends = events.iter().filter(|event| event.at > lost).filter_map(|event| match event.what {
@@ -88,13 +93,16 @@ impl History {
         Some(self.violation(Oracle::ClaimAfterLoss, end.since(lost), &[events[0].op], None))
     }
 
-    /// Compares each hold with the earlier conflicting hold that ends last. `holds` must be ordered by grant. A hold
-    /// that had expired when its client received it is ignored: the client was paused, and never acted as the holder.
+    /// Finds holds that began before a conflicting hold had ended. `holds` must be ordered by the time of their grants.
+    ///
+    /// Each hold is compared with one earlier hold: of those that conflict with it, the one that ends last. A hold is
+    /// ignored if its lease had already expired when the client received the grant. Such a client was paused, and never
+    /// acted as the holder.
     pub(crate) fn overlaps(&self, holds: &[Hold]) -> Vec<Violation> {
         let mut violations = Vec::new();
-        let mut longest: HashMap<Mode, Hold> = HashMap::new();
+        let mut last_to_end_by_mode: HashMap<Mode, Hold> = HashMap::new();
         for hold in holds.iter().filter(|hold| hold.granted <= hold.end) {
-            let conflicting = longest.values().filter(|before| before.mode.conflicts_with(hold.mode));
+            let conflicting = last_to_end_by_mode.values().filter(|before| before.mode.conflicts_with(hold.mode));
             let last_to_end = conflicting.max_by_key(|before| before.end);
             if let Some(before) = last_to_end
                 && hold.granted < before.end
@@ -107,16 +115,18 @@ impl History {
                     violations.push(self.violation(Oracle::ClaimOverlap, overlap, &ops, None));
                 }
             }
-            if longest.get(&hold.mode).is_none_or(|before| before.end < hold.end) {
-                longest.insert(hold.mode, *hold);
+            if last_to_end_by_mode.get(&hold.mode).is_none_or(|before| before.end < hold.end) {
+                last_to_end_by_mode.insert(hold.mode, *hold);
             }
         }
         violations
     }
 
-    /// Finds probes that saw a higher token during a hold. That is a premature grant, even if no client received it.
-    /// `probes` must be in chronological order. Only the first such probe of each hold is reported, and it must lie
-    /// strictly within the hold, because the order of events with equal timestamps is unknown.
+    /// Finds probes that saw a higher token during a hold. The higher token is a premature grant, even if no client
+    /// received it. `probes` must be in chronological order.
+    ///
+    /// A probe counts only if it lies strictly within the hold, because the order of events with equal timestamps is
+    /// unknown. For each hold, only the first such probe is reported.
     pub(crate) fn successors_seen(&self, holds: &[Hold], probes: &[&Probe]) -> Vec<Violation> {
         let check = |hold: &Hold| {
             let first = probes.partition_point(|probe| probe.sent <= hold.granted);
@@ -146,29 +156,30 @@ impl History {
         violations
     }
 
-    /// Each hold in this `mode` is compared with the highest conflicting token that was known before its request: a
-    /// holder had received it, or the service had shown it.
+    /// Finds holds in `mode` whose token is too low. A hold's token must be higher than every conflicting token that
+    /// was known before the hold was requested. A token is known once a holder has received it or a probe has seen it.
     pub(crate) fn tokens_out_of_order(&self, holds: &[Hold], probes: &[&Probe], mode: Mode) -> Vec<Violation> {
-        let known = |since, token, mode, source| KnownToken { since, token, mode, source };
-        let received = holds.iter().map(|hold| known(hold.granted, hold.token, hold.mode, Source::Holder(hold.op)));
+        let known_token = |since, token, mode, source| KnownToken { since, token, mode, source };
+        let received =
+            holds.iter().map(|hold| known_token(hold.granted, hold.token, hold.mode, Source::Holder(hold.op)));
         let observed = probes.iter().flat_map(|probe| {
             let tokens = probe.seen.iter().flatten();
-            tokens.map(|token| known(probe.answered, *token, probe.mode(), Source::Service(probe)))
+            tokens.map(|token| known_token(probe.answered, *token, probe.mode(), Source::Service(probe)))
         });
         let mut highest: Vec<_> = received.chain(observed).filter(|known| known.mode.conflicts_with(mode)).collect();
         highest.sort_by_key(|known| known.since);
-        // Turns the list into a running maximum: each entry gets the highest token that was known by its time.
-        for at in 1..highest.len() {
-            if highest[at].token <= highest[at - 1].token {
-                highest[at] = KnownToken { since: highest[at].since, ..highest[at - 1] };
+        // Turn the list into a running maximum: each entry gets the highest token that was known at that entry's time.
+        for index in 1..highest.len() {
+            if highest[index].token <= highest[index - 1].token {
+                highest[index] = KnownToken { since: highest[index].since, ..highest[index - 1] };
             }
         }
         let mut violations = Vec::new();
         for hold in holds.iter().filter(|hold| hold.mode == mode) {
             let known_before = highest.partition_point(|known| known.since < hold.asked);
-            let Some(before) = highest[..known_before].last() else { continue };
-            if before.token >= hold.token {
-                let (ops, seen) = match before.source {
+            let Some(highest_known) = highest[..known_before].last() else { continue };
+            if highest_known.token >= hold.token {
+                let (ops, seen) = match highest_known.source {
                     Source::Holder(op) => (vec![op, hold.op], None),
                     Source::Service(probe) => (vec![hold.op], Some(probe)),
                 };
@@ -186,7 +197,10 @@ impl Probe {
 }
 
 impl Hold {
-    /// A hold starts when the client receives the grant, and ends at the first of its release, loss and deadline.
+    /// Derives the hold from the events of one acquisition, or returns `None` if the acquisition got no grant.
+    ///
+    /// A hold starts when the client receives the grant. It ends at the release, the loss or the lease deadline,
+    /// whichever comes first.
     fn from_events(events: &[&Event]) -> Option<Self> {
         let (granted, token, mut until) = events.iter().find_map(|event| match event.what {
             What::Granted { token, until } => Some((event.at, token, until)),

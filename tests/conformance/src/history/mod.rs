@@ -17,8 +17,9 @@ use serde::{Deserialize, Serialize};
 /// The record of a run: the lock events of every client, probes of the service, and process state changes.
 ///
 /// All timestamps are boot times of one machine, so they are directly comparable across threads and processes. A client
-/// records a request before sending it and a response after receiving it, so a recorded hold is never longer than the
-/// client believed it to be. The timestamps of one acquisition follow the order of its events.
+/// records a request before sending it, and a response after receiving it. A recorded hold is therefore never longer
+/// than the period in which the client considered itself the holder. The timestamps of one acquisition follow the order
+/// of its events.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     events: Vec<Event>,
@@ -87,7 +88,7 @@ pub enum What {
     Released,
     /// The client learned that it lost the lock.
     Lost,
-    /// The client is about to request the lock as a reader. This replaces [`Asks`](Self::Asks).
+    /// The client is about to request the lock as a reader. This event is recorded instead of [`Asks`](Self::Asks).
     AsksShared,
 }
 
@@ -106,7 +107,8 @@ pub struct Probe {
     /// Whether the observed grants are shared.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_shared: bool,
-    /// For each entry of `seen`, the owner ID of a reader, if it is known. Readers can have the same token.
+    /// For each entry of `seen`, the owner ID of the reader, if it is known. Several readers can have the same token,
+    /// so only the owner ID tells them apart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) readers: Vec<Option<String>>,
 }
@@ -115,7 +117,8 @@ pub struct Probe {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ProcessEvent {
-    /// When the change occurred. A stop is recorded before the signal is sent; a resume or exit is recorded afterwards.
+    /// When the change occurred. A stop is recorded before the stop signal is sent. A resume or an exit is recorded
+    /// after it has happened.
     pub at: BootTime,
     /// The ID of the process, as returned by [`Event::process`] for its acquisitions.
     pub process: u32,
@@ -132,7 +135,8 @@ pub enum Became {
     Stopped,
     /// The process has resumed.
     Running,
-    /// The process's clients are closed: the service confirmed all their releases, and they send no more requests.
+    /// The process's clients are closed: the service has confirmed all their releases, and the clients send no more
+    /// requests.
     Closed,
     /// The process has exited or was killed.
     Dead,
@@ -211,7 +215,8 @@ impl Event {
 }
 
 impl Probe {
-    /// Creates a probe of the lock `name` that was sent at `sent` and returned `seen` at `answered`.
+    /// Creates a probe of the lock `name`. The request was sent at the time `sent`. The response arrived at the time
+    /// `answered`, and contained the entries `seen`.
     pub const fn new(sent: BootTime, answered: BootTime, name: LockName, seen: Vec<Option<FencingToken>>) -> Self {
         Self { sent, answered, name, seen, is_shared: false, readers: Vec::new() }
     }

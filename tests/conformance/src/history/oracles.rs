@@ -10,8 +10,8 @@ use crate::history::{Event, History, Line, Probe};
 /// An invariant that every valid [`History`] satisfies.
 ///
 /// Together, the invariants define a mutex with leases and fencing tokens: no grant is made before the previous lease
-/// ends, and tokens increase in grant order. A linearizability check would be weaker here, because lease expiry acts as
-/// a release that no client called.
+/// ends, and tokens increase in grant order. A linearizability check would be weaker than these invariants, because it
+/// would have to treat lease expiry as a release that no client called.
 ///
 /// An invariant that compares two grants does not apply if both are shared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -28,9 +28,11 @@ pub enum Oracle {
     TokenTwice,
     /// No acquisition is granted two tokens.
     TokenChanged,
-    /// A grant that was requested after another grant was received, or observed at the service, has a higher token.
+    /// If a client received grant A, or a probe observed it, before grant B was requested, then B has a higher token
+    /// than A.
     TokenOrder,
-    /// The service removes a released grant, and expires a grant in time once it is no longer extended.
+    /// The service removes a grant that was released. It also expires a grant on time once the holder stops extending
+    /// it.
     GhostLock,
 }
 
@@ -47,8 +49,8 @@ pub struct Violation {
 }
 
 impl History {
-    /// Returns all violations in this history, except ghost locks. Those depend on [`Limits`](crate::Limits) and are
-    /// reported by [`ghosts`](Self::ghosts).
+    /// Returns all violations in this history, except ghost locks. Ghost locks depend on [`Limits`](crate::Limits) and
+    /// are reported by [`ghosts`](Self::ghosts).
     ///
     /// A slow machine cannot cause a false positive, because a late request or response only weakens the evidence. For
     /// that reason, the following are not violations:
@@ -65,9 +67,9 @@ impl History {
             violations.extend(self.changed_token(events));
             violations.extend(self.claim_after_loss(events));
         }
-        let probes = self.probes_by_lock();
+        let probes_by_lock = self.probes_by_lock();
         for (name, holds) in &self.holds_by_lock() {
-            let probes = probes.get(name).map(Vec::as_slice).unwrap_or_default();
+            let probes = probes_by_lock.get(name).map(Vec::as_slice).unwrap_or_default();
             violations.extend(self.overlaps(holds));
             violations.extend(self.successors_seen(holds, probes));
             violations.extend(self.duplicate_tokens(holds));
@@ -103,7 +105,8 @@ impl History {
 }
 
 impl Violation {
-    /// Describes, for each violated invariant, the number of violations and the longest one.
+    /// Returns a summary that gives, for each violated invariant, the number of its violations and the details of the
+    /// longest one.
     pub(crate) fn summary(violations: &[Self]) -> String {
         let mut by_oracle: Vec<Vec<&Self>> = Vec::new();
         for violation in violations {

@@ -9,7 +9,8 @@ use tokio::time::sleep;
 use crate::Trial;
 use crate::history::Probe;
 
-/// Short enough for many probes within the shortest TTL, and long enough to add little load to a stress workload.
+/// The time between probes. It is short enough for many probes within the shortest TTL, and long enough to add little
+/// load to a stress workload.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// Reads the holders of some locks periodically. It never acquires a lock.
@@ -57,12 +58,13 @@ impl Trial {
         Prober { stop, task }
     }
 
-    /// Earlier versions of the suite check only `inspect`.
+    /// Reads the holders of `name`. Suite versions before 4 do not check `Backend::holders`, so they use `inspect`.
     async fn read_holders(&self, backend: &impl Backend, name: &LockName) -> Result<Vec<Holder>> {
         if self.version() >= 4 { backend.holders(name).await } else { backend.inspect(name).await.map(Vec::from_iter) }
     }
 
-    /// Probes `name` with the service's own tools, if it has that hook. They report no tokens.
+    /// Probes `name` with the service's `look` hook, or returns `None` if the service has no such hook. The hook
+    /// reports entries without their tokens.
     async fn probe_with_hook(&self, name: &LockName) -> Option<Probe> {
         let read_entries = self.service().look.as_ref()?;
         let sent: BootTime = self.clock().now();
@@ -72,7 +74,8 @@ impl Trial {
     }
 }
 
-/// A backend may report other text as the owner, which cannot be compared with a guard's ID.
+/// Returns the holder's owner ID. Returns `None` if the backend reports some other text as the owner, since such text
+/// cannot be compared with a guard's owner ID.
 fn owner_id(holder: &Holder) -> Option<String> {
     holder.owner.parse::<OwnerId>().ok().map(|owner| owner.to_string())
 }

@@ -1,4 +1,4 @@
-//! When each process of a history was paused, closed its clients and exited.
+//! Tracks when each process of a history was paused, when it closed its clients, and when it exited.
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub(crate) struct ProcessTimeline {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Stop {
     from: BootTime,
-    /// [`NEVER`] if the process was not resumed.
+    /// When the process was resumed, or [`NEVER`] if it was not resumed.
     until: BootTime,
 }
 
@@ -48,15 +48,19 @@ impl History {
 }
 
 impl ProcessTimeline {
-    /// Returns when a dead process last ran: at its death, or at a stop from which it was never resumed.
+    /// Returns the last time at which a dead process was running, or `None` if the process has not died. That is the
+    /// time of its death, unless it was stopped earlier and never resumed.
     pub(crate) fn last_active(&self) -> Option<BootTime> {
         let dead = self.dead?;
         let never_resumed = self.stops.iter().filter(|stop| stop.until == NEVER);
         never_resumed.map(|stop| stop.from).chain([dead]).min()
     }
 
-    /// Returns when the last call of an acquisition that `ended` is sent, apart from a delay of up to `late`. A call
-    /// that a pause interrupts is sent when the process resumes.
+    /// Returns when the process sends the last call for an acquisition that ended at the time `ended`.
+    ///
+    /// That is normally `ended` itself. However, the call can be delayed by up to `late`. If the process is paused
+    /// before that delay is over, the call is sent only when the process resumes. The result accounts for such pauses,
+    /// but does not include the delay itself.
     pub(crate) fn last_call(&self, ended: BootTime, late: Duration) -> BootTime {
         let mut stops = self.stops.clone();
         stops.sort_unstable();

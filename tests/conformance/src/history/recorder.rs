@@ -17,7 +17,8 @@ pub struct Recorder {
 
 struct Log {
     lines: Vec<Line>,
-    ops: u32,
+    /// How many acquisitions have been started.
+    acquisitions: u32,
     on_line: Box<dyn FnMut(&Line) + Send>,
 }
 
@@ -37,10 +38,11 @@ impl Recorder {
 
     /// Creates a recorder for one of several processes. `process` must be unique within the run.
     ///
-    /// `on_line` is called synchronously with each entry as it is recorded, which for a request is before it is sent.
-    /// If it writes the entry to a pipe or a file, the record includes every request, even if the process is killed.
+    /// `on_line` is called synchronously with each entry as it is recorded. A request is recorded before it is sent. If
+    /// `on_line` writes each entry to a pipe or a file, that output therefore includes every request, even if the
+    /// process is killed.
     pub fn of_process(clock: Clock, process: u32, on_line: impl FnMut(&Line) + Send + 'static) -> Self {
-        let log = Log { lines: Vec::new(), ops: 0, on_line: Box::new(on_line) };
+        let log = Log { lines: Vec::new(), acquisitions: 0, on_line: Box::new(on_line) };
         Self { clock, process, log: Arc::new(Mutex::new(log)) }
     }
 
@@ -57,12 +59,12 @@ impl Recorder {
     fn begin(&self, name: &LockName, request: What) -> Acquisition {
         let number = {
             let mut log = lock(&self.log);
-            log.ops += 1;
-            (u64::from(self.process) << u32::BITS) + u64::from(log.ops)
+            log.acquisitions += 1;
+            (u64::from(self.process) << u32::BITS) + u64::from(log.acquisitions)
         };
-        let op = Acquisition { recorder: self.clone(), number, name: name.clone() };
-        op.record(request);
-        op
+        let acquisition = Acquisition { recorder: self.clone(), number, name: name.clone() };
+        acquisition.record(request);
+        acquisition
     }
 
     /// Records a state change of this process at the current time.

@@ -1,4 +1,5 @@
-//! The main loop of a [`Process`](crate::process::Process): this test binary, restarted to execute a case's commands.
+//! The main loop of a [`Process`](crate::process::Process), which is a second instance of this test binary that
+//! executes a case's commands.
 use std::io::{self, BufRead, Write};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
@@ -26,7 +27,7 @@ pub(crate) const ADDRESS: &str = "LOCK_CONFORMANCE_PROCESS";
 /// How long a stress workload's client may take to release its locks.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Executes commands. Its clones, in the process's threads and tasks, share the same state.
+/// Executes commands. The process's threads and tasks each have a clone, and all clones share the same state.
 #[derive(Clone)]
 struct Executor {
     backend: Instance,
@@ -38,17 +39,20 @@ struct Executor {
     end_stress: watch::Sender<bool>,
 }
 
-/// Executes the commands on standard input until it is closed. This process exits with its parent, except that outside
-/// Linux it survives if it is paused when the parent is killed.
+/// Executes the commands on standard input until standard input is closed.
+///
+/// This process exits when its parent does. There is one exception, on systems other than Linux: if this process is
+/// paused when the parent is killed, it survives.
 pub(crate) fn serve(backend: Instance) -> ExitCode {
-    // Standard input is also closed when the parent is killed, but a paused process would not notice that.
+    // Killing the parent closes this process's standard input, but a paused process would not notice that. So also ask
+    // the kernel to kill this process when the parent dies.
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {
         eprintln!("error: cannot set the parent-death signal: {error}");
         return ExitCode::FAILURE;
     }
     let clock = Clock::system();
-    // The parent has set it to the scale of its attempt.
+    // The parent has set the environment variable to the time scale of its current attempt.
     let time_scale = TimeScale::from_environment();
     let defaults = Timeouts::default();
     let client = LockClient::builder(backend.clone())
@@ -83,10 +87,10 @@ impl Executor {
             };
             let request: Request = serde_json::from_str(&line).expect("invalid command from the parent process");
             match request.command {
-                // Handled on this thread, so that it does not wait for any task in the runtime.
+                // Respond from this thread, so that the check does not wait for any task in the runtime.
                 Command::CheckLease => respond(request.number, into_response(self.lease_status())),
                 Command::Exit => std::process::exit(0),
-                // The receiver lives as long as the process.
+                // Sending cannot fail, because the receiver lives as long as the process.
                 _ => {
                     let _ = requests.send(request);
                 }
@@ -123,6 +127,8 @@ impl Executor {
         respond(request.number, response);
     }
 
+    /// Acquires `lock` for the request `number`. Sends an interim `Waiting` response if the service responds to the
+    /// first attempt before the acquisition completes.
     async fn acquire(&self, number: u64, lock: &Lock) -> Response {
         let first_response = self.backend.next_acquire_response();
         let mut acquired = std::pin::pin!(lock.acquire());
@@ -215,7 +221,8 @@ fn respond(number: u64, response: Response) {
     write_output(&Output::Response { number, response });
 }
 
-/// Writes one line and flushes it before the process continues, since the pipe's contents survive a kill.
+/// Writes one line, and flushes it before the process continues. Once the line is in the pipe, the parent can read it
+/// even if this process is killed.
 fn write_output(output: &Output) {
     let line = serde_json::to_string(output).expect("the output is plain data") + "\n";
     let mut stdout = io::stdout().lock();
@@ -232,7 +239,7 @@ fn report(action: &str, error: &io::Error) {
     }
 }
 
-/// Skips the clean exit, which could wait for a resource that a stopped or blocked thread holds.
+/// Ends this process with SIGKILL. A clean exit could block on a resource that a stopped or blocked thread holds.
 fn kill_self() {
     // This can't fail: a process may always signal itself.
     let _ = kill_process(getpid(), Signal::KILL);

@@ -16,7 +16,7 @@ use crate::process::protocol::{Output, Response};
 pub(super) struct Inbox {
     /// The channel of each request, by the request's number.
     pub(super) pending: HashMap<u64, UnboundedSender<Response>>,
-    /// Why there will be no more responses.
+    /// Why there will be no more responses, or `None` while the child's output is still being read.
     pub(super) close_reason: Option<String>,
 }
 
@@ -27,17 +27,17 @@ pub(super) fn read_output(pid: Pid, stdout: ChildStdout, inbox: &Mutex<Inbox>, m
     let reason = loop {
         line.clear();
         match stdout.read_line(&mut line) {
-            // If the process was killed, its last line may be incomplete.
+            // The output has ended. If the process was killed, there may be an incomplete last line, which is ignored.
             Ok(_) if !line.ends_with('\n') => break describe_exit(pid),
             Ok(_) => {}
             Err(error) => break format!("cannot read its output: {error}"),
         }
         match serde_json::from_str(&line) {
-            Ok(Output::History(line)) => record(line),
+            Ok(Output::History(entry)) => record(entry),
             Ok(Output::Response { number, response }) => {
                 let sender = lock(inbox).pending.get(&number).cloned();
                 if let Some(sender) = sender {
-                    // A case does not have to wait for every response.
+                    // The receiver may be gone, since a case does not have to wait for every response.
                     let _ = sender.send(response);
                 }
             }
@@ -49,7 +49,7 @@ pub(super) fn read_output(pid: Pid, stdout: ChildStdout, inbox: &Mutex<Inbox>, m
     inbox.close_reason = Some(reason);
 }
 
-/// Waits for a child that has closed its output to exit, without reaping it, and describes how it exited.
+/// Waits for the child to exit after it has closed its output, and describes how it exited. Does not reap the child.
 fn describe_exit(pid: Pid) -> String {
     // This fails if the case has already reaped the child.
     let waited = waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT);

@@ -29,8 +29,9 @@ use crate::suite::time_scale;
 
 /// A child process with its own client. It runs this test binary, and executes the commands that it is sent.
 ///
-/// It has the same checked calls as a contender, but uses a `LockClient`. It is killed, even if it is paused, when this
-/// value is dropped, and it exits if this process is killed.
+/// It offers the same checked calls as a contender, but makes them through a `LockClient`.
+///
+/// Dropping this value kills the child, even if the child is paused. The child also exits if the parent is killed.
 pub(crate) struct Process {
     trial: Trial,
     label: String,
@@ -43,7 +44,7 @@ pub(crate) struct Process {
     last_request: u64,
 }
 
-/// A process exits within milliseconds of the command.
+/// How often to check whether a process has exited. It exits within milliseconds of receiving `Command::Exit`.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Trial {
@@ -63,9 +64,9 @@ impl Trial {
         let stdin = child.stdin.take().expect("it is a pipe");
         let stdout = child.stdout.take().expect("it is a pipe");
         let inbox = Arc::<Mutex<Inbox>>::default();
-        let shared = Arc::clone(&inbox);
+        let reader_inbox = Arc::clone(&inbox);
         let pid = Pid::from_child(&child);
-        let reader = std::thread::spawn(move || read_output(pid, stdout, &shared, record));
+        let reader = std::thread::spawn(move || read_output(pid, stdout, &reader_inbox, record));
         let label = self.next_contender_label().replace("contender", "process");
         let name = self.name().clone();
         let ttl = self.long_ttl();
@@ -130,7 +131,8 @@ impl Process {
         self.send("release", Command::Release).expect(Location::caller(), Response::Released { was_held: false })
     }
 
-    /// Requests the state of the lease. The process responds before it does anything else, or as soon as it is resumed.
+    /// Requests the state of the lease. The process responds without waiting for any of its other work. A paused
+    /// process responds as soon as it is resumed.
     pub(crate) fn checks_lease(&mut self) -> PendingRequest {
         self.send("check lease", Command::CheckLease)
     }
@@ -167,7 +169,7 @@ impl Process {
     /// Pauses the process with SIGSTOP. When this returns, none of its threads is running.
     pub(crate) fn pause(&mut self) {
         self.signal(Signal::STOP);
-        // A process that has already exited counts as stopped, and is left for `Drop` to reap.
+        // Also stop waiting if the process has already exited. `NOWAIT` leaves such a process for `Drop` to reap.
         let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
         waitid(WaitId::Pid(self.pid()), options).expect("it is our own child");
         self.log_action("SIGSTOP");
@@ -179,7 +181,8 @@ impl Process {
         self.log_action("SIGCONT");
     }
 
-    /// Kills the process with SIGKILL and forwards the rest of its output. Returns a time at which it was dead.
+    /// Kills the process with SIGKILL and forwards the rest of its output. Returns a time by which the process was
+    /// certainly dead.
     pub(crate) fn kill(&mut self) -> BootTime {
         self.child.kill().expect("it is our own child");
         self.child.wait().expect("it is our own child");
@@ -189,7 +192,7 @@ impl Process {
         exited_at
     }
 
-    /// Makes the process exit as if `main` had returned. Returns a time at which it had certainly exited.
+    /// Makes the process exit as if `main` had returned. Returns a time by which the process had certainly exited.
     pub(crate) async fn exit(&mut self) -> BootTime {
         self.send("exit", Command::Exit);
         let t = self.trial.clone();

@@ -70,7 +70,7 @@ impl PendingRequest {
         }
     }
 
-    /// Expects the response to a lease check to be that the lock is lost.
+    /// Waits for the response to a lease check, and expects it to report the lock as lost.
     #[track_caller]
     pub(crate) fn reports_lost(mut self) -> impl Future<Output = ()> {
         let at = Location::caller();
@@ -82,7 +82,7 @@ impl PendingRequest {
         }
     }
 
-    /// Waits for `event`, and fails the case if this command, which should run forever, ends first.
+    /// Waits for `event` while a command that should run forever is running. Fails the case if the command ends first.
     #[track_caller]
     pub(crate) fn runs_until(mut self, event: impl Future<Output = ()>) -> impl Future<Output = ()> {
         let at = Location::caller();

@@ -16,7 +16,8 @@ pub(crate) struct Request {
     pub(crate) command: Command,
 }
 
-/// An action for a child process. The process holds at most one lock, apart from those of a workload.
+/// An action for a child process. The process holds at most one lock at a time, not counting the locks that a workload
+/// acquires.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Command {
     /// Acquire the lock without a timeout, and hold it.
@@ -35,9 +36,10 @@ pub(crate) enum Command {
     RunStress { process: u32, workload: StressWorkload },
     /// Keep acquiring and releasing a permit.
     CyclePermits(PermitCycles),
-    /// Make `count` transfers, with the randomness of process `number`.
+    /// Make `count` random transfers. `number` identifies the process, and selects its random sequence from `seed`.
     Transfer { bank: Bank, seed: Seed, number: usize, count: usize },
-    /// Advance the clock to this Unix `time`, and run or skip the job. The log gets `period` and `host`.
+    /// Advance the clock to the Unix time `time`, then run the job unless it has already run in that period. If the job
+    /// runs, it writes `period` and `host` to its log.
     RunOncePer { job: PeriodicJob, time: Duration, period: u32, host: usize },
     /// End the stress workload and close its client.
     EndStress,

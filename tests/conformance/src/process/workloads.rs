@@ -14,7 +14,7 @@ use crate::Seed;
 use crate::history::{Event, Line, What};
 use crate::trial::watermarks::PERIOD;
 
-/// A directory for the files of a case's processes. It is removed when this is dropped.
+/// A directory for the files of a case's processes. Dropping this value removes the directory.
 pub(crate) struct TempDir(PathBuf);
 
 impl TempDir {
@@ -46,7 +46,8 @@ pub(crate) struct PermitCycles {
 }
 
 impl PermitCycles {
-    /// Records each permit as a hold of its slot's lock. Returns only on an error.
+    /// Runs the loop, and returns only on an error. Each of the semaphore's slots is a lock, so a permit is recorded as
+    /// a hold of that lock.
     pub(crate) async fn run(&self, client: &LockClient, record: impl Fn(Line)) -> Result<()> {
         let clock = Clock::system();
         let semaphore = client.semaphore(self.name.as_str(), self.permits).ttl(self.ttl);
@@ -54,22 +55,22 @@ impl PermitCycles {
         for op in first_op.. {
             let requested = clock.now();
             let permit = match semaphore.acquire().await {
-                // The process may have been paused since the grant.
+                // The permit can be lost already if the process was paused after the grant. Try again.
                 Err(error) if error.kind() == ErrorKind::Lost => continue,
                 acquired => acquired?,
             };
-            let record = |at, what| record(Event::new(at, op, permit.name().clone(), what).into());
-            record(requested, What::Asks);
-            record(clock.now(), What::Granted { token: permit.token(), until: permit.deadline() });
+            let record_event = |at, what| record(Event::new(at, op, permit.name().clone(), what).into());
+            record_event(requested, What::Asks);
+            record_event(clock.now(), What::Granted { token: permit.token(), until: permit.deadline() });
             sleep(self.hold).await;
-            record(clock.now(), What::Extended { until: permit.deadline() });
-            record(clock.now(), What::Releases);
+            record_event(clock.now(), What::Extended { until: permit.deadline() });
+            record_event(clock.now(), What::Releases);
         }
         Ok(())
     }
 }
 
-/// Accounts in files, which only their locks protect.
+/// Bank accounts that are stored in files. Only an account's lock protects it from concurrent updates.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Bank {
     pub(crate) name: LockName,
@@ -96,19 +97,19 @@ impl Bank {
             let amount = rng.i64(1..100);
             let locks = [from, to].map(|account| client.lock(format!("{}/{account}", self.name)));
             let transfer = |_| async move {
-                let before = [(from, self.read(from), -amount), (to, self.read(to), amount)];
-                // Leaves time for a lost update.
+                let payer = self.read(from);
+                let payee = self.read(to);
+                // Wait between the reads and the writes, so that broken mutual exclusion causes a lost update.
                 sleep(Duration::from_millis(2)).await;
-                for (number, account, change) in before {
-                    self.write(number, Account { balance: account.balance + change, transfers: account.transfers + 1 });
-                }
+                self.write(from, Account { balance: payer.balance - amount, transfers: payer.transfers + 1 });
+                self.write(to, Account { balance: payee.balance + amount, transfers: payee.transfers + 1 });
             };
             client.all(locks).ttl(self.ttl).wait(self.wait).run(transfer).await?;
         }
         Ok(())
     }
 
-    /// A missing or half-written file counts as an empty account.
+    /// Reads an account. A missing or half-written file counts as an empty account.
     pub(crate) fn read(&self, number: usize) -> Account {
         let Ok(json) = fs::read(self.file(number)) else { return Account::default() };
         serde_json::from_slice(&json).unwrap_or_default()

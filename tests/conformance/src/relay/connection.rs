@@ -24,15 +24,19 @@ use super::port::Port;
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) port: Port,
-    /// Absent while connections are refused. It is locked while accepting, so that a reset either finds a connection in
-    /// the backlog, or notifies it.
+    /// The listening socket, or `None` while connections are refused.
+    ///
+    /// Both `accept` and `Relay::reset` hold this mutex, so a reset cannot miss a connection. Either the connection is
+    /// still in the backlog, where `Relay::reset` finds it, or it already has a generation, and its task sees the
+    /// change to `reset_before`.
     pub(crate) listener: Mutex<Option<TcpListener>>,
     pub(crate) settings: watch::Sender<Settings>,
     pub(crate) counts: watch::Sender<Counts>,
 }
 
 impl Shared {
-    /// Accepts the next connection, and returns it with its generation. It is pending while there is no listener.
+    /// Accepts the next connection, and returns it with its generation. The future stays pending while there is no
+    /// listener.
     pub(crate) async fn accept(&self) -> io::Result<(TcpStream, u64)> {
         poll_fn(|context| match &*lock(&self.listener) {
             None => Poll::Pending,
@@ -52,10 +56,25 @@ const MAX_BUFFERED_CHUNKS: usize = 1024;
 
 /// How a connection ended.
 enum End {
-    /// Both sides have closed it.
+    /// Both sides have closed the connection.
     Closed,
-    /// It broke, and both sides have to receive a reset.
+    /// The connection broke, and both sides have to receive a reset.
     Reset,
+}
+
+/// How the delivery of a chunk of bytes ended.
+enum Delivery {
+    /// Every byte was forwarded or discarded, and the connection continues.
+    Complete,
+    /// The chunk was truncated by `Relay::cut_reply_after`, so the connection has to be reset.
+    Cut,
+}
+
+/// What the current flow does with a piece once the piece is no longer held or delayed.
+#[derive(PartialEq, Eq)]
+enum Verdict {
+    Forward,
+    Discard,
 }
 
 /// A piece of a stream, or its end.
@@ -92,14 +111,17 @@ pub(crate) async fn serve_connection(mut client: TcpStream, shared: Arc<Shared>,
         if let Some(server) = &server {
             reset_on_close(server);
         }
-        // Both sockets close before the connection stops counting as open.
+        // Close both sockets now, before dropping `_open` stops counting the connection as open.
         drop(client);
         drop(server);
     }
 }
 
 /// Connects the client to the server and forwards the traffic in both directions.
-async fn forward(shared: &Shared, generation: u64, client: &mut TcpStream, connected: &mut Option<TcpStream>) -> End {
+///
+/// The socket to the server is stored in `server_slot`, so that the caller can reset it even after cancelling this
+/// future.
+async fn forward(shared: &Shared, generation: u64, client: &mut TcpStream, server_slot: &mut Option<TcpStream>) -> End {
     let mut settings = shared.settings.subscribe();
     if settings.borrow().black_hole {
         wait_for_black_hole_to_end(&mut settings).await;
@@ -109,10 +131,11 @@ async fn forward(shared: &Shared, generation: u64, client: &mut TcpStream, conne
     }
     let target = settings.borrow().target;
     let Ok(server) = TcpStream::connect(target).await else {
+        // A black hole blocks resets too.
         wait_for_black_hole_to_end(&mut settings).await;
         return End::Reset;
     };
-    let server = connected.insert(server);
+    let server = server_slot.insert(server);
     if client.set_nodelay(true).and(server.set_nodelay(true)).is_err() {
         return End::Reset;
     }
@@ -121,12 +144,12 @@ async fn forward(shared: &Shared, generation: u64, client: &mut TcpStream, conne
     let (requests, queued_requests) = mpsc::channel(MAX_BUFFERED_CHUNKS);
     let (responses, queued_responses) = mpsc::channel(MAX_BUFFERED_CHUNKS);
     let lane = |direction| Lane { shared, direction, generation, settings: shared.settings.subscribe() };
-    let closings = AtomicUsize::new(0);
+    let closed_lanes = AtomicUsize::new(0);
     tokio::select! {
         () = lane(Direction::ToServer).read(from_client, &requests) => End::Closed,
         () = lane(Direction::ToClient).read(from_server, &responses) => End::Closed,
-        end = lane(Direction::ToServer).write(to_server, queued_requests, &responses, &closings) => end,
-        end = lane(Direction::ToClient).write(to_client, queued_responses, &requests, &closings) => end,
+        end = lane(Direction::ToServer).write(to_server, queued_requests, &responses, &closed_lanes) => end,
+        end = lane(Direction::ToClient).write(to_client, queued_responses, &requests, &closed_lanes) => end,
     }
 }
 
@@ -134,7 +157,7 @@ async fn wait_for_black_hole_to_end(settings: &mut watch::Receiver<Settings>) {
     settings.wait_for(|settings| !settings.black_hole).await.expect("the network has the sender");
 }
 
-/// Whether a client has closed its side, perhaps after it has sent something.
+/// Returns whether the client has closed its side of the connection, even if data that it sent is still unread.
 fn has_closed(client: &TcpStream) -> bool {
     #[cfg(target_os = "linux")]
     let mut state = [PollFd::new(client, PollFlags::RDHUP)];
@@ -153,7 +176,8 @@ struct Lane<'a> {
 }
 
 impl Lane<'_> {
-    /// Reads the stream into `queue`. It never returns: [`write`](Self::write) handles the end of the stream.
+    /// Reads the stream into `queue`. This method never returns, not even at the end of the stream: it queues the end
+    /// for [`write`](Self::write) to handle.
     async fn read(self, mut from: ReadHalf<'_>, queue: &mpsc::Sender<Arrival>) {
         let mut buffer = vec![0; CHUNK_SIZE];
         let end = loop {
@@ -174,27 +198,34 @@ impl Lane<'_> {
     }
 
     /// Forwards the pieces in `queue`, as the flow allows, until the connection ends.
+    ///
+    /// `reverse_queue` is the queue of the opposite lane. `closed_lanes` counts how many of the connection's two lanes
+    /// have forwarded a close.
     async fn write(
         mut self,
         mut to: WriteHalf<'_>,
         mut queue: mpsc::Receiver<Arrival>,
         reverse_queue: &mpsc::Sender<Arrival>,
-        closings: &AtomicUsize,
+        closed_lanes: &AtomicUsize,
     ) -> End {
         loop {
             let Some(Arrival { at, piece }) = queue.recv().await else { return pending().await };
             match piece {
                 Piece::Bytes(bytes) => match self.deliver(at, &bytes, &mut to).await {
-                    Ok(None) => {}
-                    Ok(Some(end)) => return end,
-                    // The sender gets the reset only after all data that is still queued for it.
-                    Err(_) => drop(reverse_queue.send(Arrival::now(Piece::Reset)).await),
+                    Ok(Delivery::Complete) => {}
+                    Ok(Delivery::Cut) => return End::Reset,
+                    Err(_write_error) => {
+                        // The receiver's socket is broken. Queue a reset on the opposite lane, so that the sender gets
+                        // the reset only after all data that is still on its way to the sender.
+                        let _ = reverse_queue.send(Arrival::now(Piece::Reset)).await;
+                    }
                 },
                 Piece::Closing => {
                     self.wait_to_forward_end(at).await;
                     let _ = to.shutdown().await;
-                    let closed_before = closings.fetch_add(1, Ordering::Relaxed);
-                    if closed_before == 1 {
+                    let lanes_closed_before = closed_lanes.fetch_add(1, Ordering::Relaxed);
+                    let is_other_lane_closed = lanes_closed_before == 1;
+                    if is_other_lane_closed {
                         return End::Closed;
                     }
                 }
@@ -206,24 +237,29 @@ impl Lane<'_> {
         }
     }
 
-    /// Forwards or discards bytes. Returns how the connection ended, if it has to be cut within them.
-    async fn deliver(&mut self, arrived: Instant, bytes: &[u8], to: &mut WriteHalf<'_>) -> io::Result<Option<End>> {
+    /// Forwards or discards `bytes`, as the flow dictates. Returns an error if writing to the socket fails.
+    async fn deliver(&mut self, arrived: Instant, bytes: &[u8], to: &mut WriteHalf<'_>) -> io::Result<Delivery> {
         let mut rest = bytes;
         let mut has_checked_cut = false;
         while !rest.is_empty() {
-            if !self.wait_to_forward(arrived).await {
+            let verdict = self.wait_for_verdict(arrived).await;
+            if verdict == Verdict::Discard {
                 self.count(|traffic| traffic.swallowed += rest.len() as u64);
-                return Ok(None);
+                return Ok(Delivery::Complete);
             }
-            if !has_checked_cut && let Some(cut) = self.cut_within(rest.len()) {
-                to.write_all(&rest[..cut]).await?;
-                self.count(|traffic| traffic.delivered += cut as u64);
-                return Ok(Some(End::Reset));
+            // A chunk counts towards the cut only once, even if it takes several writes.
+            if !has_checked_cut {
+                has_checked_cut = true;
+                let cut_offset = self.count_towards_cut(rest.len());
+                if let Some(offset) = cut_offset {
+                    to.write_all(&rest[..offset]).await?;
+                    self.count(|traffic| traffic.delivered += offset as u64);
+                    return Ok(Delivery::Cut);
+                }
             }
-            has_checked_cut = true;
             tokio::select! {
                 biased;
-                // The flow may have changed.
+                // The flow may have changed, so check it again before writing more.
                 _ = self.settings.changed() => {}
                 written = to.write(rest) => {
                     let written = written?;
@@ -232,21 +268,21 @@ impl Lane<'_> {
                 }
             }
         }
-        Ok(None)
+        Ok(Delivery::Complete)
     }
 
-    /// Waits while the flow holds or delays data. Returns true if the data is to be forwarded, false if discarded.
-    async fn wait_to_forward(&mut self, arrived: Instant) -> bool {
+    /// Waits while the flow holds or delays a piece that the relay received at the time `arrived`.
+    async fn wait_for_verdict(&mut self, arrived: Instant) -> Verdict {
         loop {
             let flow = self.settings.borrow_and_update().flow(self.direction, self.generation);
             match flow {
-                Flow::Pass => return true,
-                Flow::Swallow => return false,
+                Flow::Pass => return Verdict::Forward,
+                Flow::Swallow => return Verdict::Discard,
                 Flow::Hold => self.wait_for_settings_change().await,
-                Flow::Delay(by) => {
-                    let due = arrived + by;
+                Flow::Delay(delay) => {
+                    let due = arrived + delay;
                     if due <= Instant::now() {
-                        return true;
+                        return Verdict::Forward;
                     }
                     tokio::select! {
                         () = sleep_until(due) => {}
@@ -257,9 +293,10 @@ impl Lane<'_> {
         }
     }
 
-    /// Waits until the end of the stream may be forwarded. It is never discarded.
+    /// Waits until the flow lets the end of the stream through. The end is never discarded: while the flow discards
+    /// data, the end is held back.
     async fn wait_to_forward_end(&mut self, arrived: Instant) {
-        while !self.wait_to_forward(arrived).await {
+        while self.wait_for_verdict(arrived).await == Verdict::Discard {
             self.wait_for_settings_change().await;
         }
     }
@@ -268,14 +305,16 @@ impl Lane<'_> {
         self.settings.changed().await.expect("the network has the sender");
     }
 
-    fn cut_within(&self, length: usize) -> Option<usize> {
+    /// Counts the next `length` bytes towards the relay's pending cut, if this lane carries responses. If the cut falls
+    /// within those bytes, returns how many of them to forward before the reset.
+    fn count_towards_cut(&self, length: usize) -> Option<usize> {
         if self.direction != Direction::ToClient {
             return None;
         }
         let mut cut = None;
         self.shared.settings.send_if_modified(|settings| {
-            cut = settings.cut_within(length);
-            // No task waits for this change, so none is notified.
+            cut = settings.count_towards_cut(length);
+            // Report the settings as unmodified. No task waits for this change, so none needs to be woken.
             false
         });
         cut
@@ -286,7 +325,8 @@ impl Lane<'_> {
     }
 }
 
-/// Counts a connection as open until it is dropped: its task may be aborted.
+/// Counts a connection as open until this value is dropped. A drop guard keeps the count correct even if the
+/// connection's task is aborted.
 struct OpenConnection(Arc<Shared>);
 
 impl OpenConnection {
@@ -308,6 +348,6 @@ impl Drop for OpenConnection {
 /// Makes a connection end in a reset when it's closed, so that the other side gets an error instead of the end of the
 /// stream.
 pub(crate) fn reset_on_close(socket: &impl AsFd) {
-    // It can't fail on an open socket.
+    // Setting this option cannot fail on an open socket.
     let _ = set_socket_linger(socket, Some(Duration::ZERO));
 }

@@ -13,17 +13,18 @@ pub enum Direction {
 
 /// How a relay handles the traffic in one direction.
 ///
-/// Every flow preserves order. The end of the stream (a close or a reset) is ordered with the data, and can be delayed
-/// but is never dropped.
+/// Every flow preserves order. The end of the stream (a close or a reset) always arrives after the data that preceded
+/// it. A flow can delay the end of the stream, but never drops it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Flow {
     /// Forwards data immediately.
     #[default]
     Pass,
-    /// Forwards data this long after it arrives. Delays overlap, with up to 1024 chunks in flight in each direction of
-    /// a connection, so this does not limit throughput.
+    /// Forwards data this long after it arrives. Chunks are delayed concurrently, up to 1024 of them in each direction
+    /// of a connection, so the delay does not limit throughput.
     Delay(Duration),
-    /// Discards data, including data that was already held or delayed. The end of the stream is held.
+    /// Discards data, including data that was already held or delayed. The end of the stream is held back until another
+    /// flow is set.
     Swallow,
     /// Buffers data until another flow is set. After 1024 chunks the relay stops reading, which applies backpressure to
     /// the sender.
@@ -38,13 +39,14 @@ pub(crate) struct Settings {
     pub(crate) to_server: Flow,
     pub(crate) to_client: Flow,
     pub(crate) black_hole: bool,
-    /// The generation of new connections. It increases whenever a fault applies only to the existing ones.
+    /// The generation number that new connections get. A fault that applies only to existing connections increments it,
+    /// which distinguishes those connections from later ones.
     pub(crate) generation: u64,
-    /// Connections of earlier generations are reset.
+    /// Connections whose generation is lower than this are reset.
     pub(crate) reset_before: u64,
-    /// Connections of earlier generations are in a black hole.
+    /// Connections whose generation is lower than this have their traffic held back, as in a black hole.
     pub(crate) forgotten_before: u64,
-    /// How many more response bytes reach their clients before a connection is reset.
+    /// How many more response bytes the relay forwards before it resets a connection. `None` if no such cut is pending.
     pub(crate) cut_after: Option<usize>,
 }
 
@@ -91,13 +93,14 @@ impl Settings {
         self.generation
     }
 
-    /// Counts `length` more response bytes. Returns the offset in them at which the connection has to be cut, if any.
-    pub(crate) fn cut_within(&mut self, length: usize) -> Option<usize> {
-        let left = self.cut_after.take()?;
-        if left <= length {
-            return Some(left);
+    /// Counts the next `length` response bytes towards the pending cut. If the cut falls within those bytes, clears it
+    /// and returns how many of them to forward before the reset.
+    pub(crate) fn count_towards_cut(&mut self, length: usize) -> Option<usize> {
+        let bytes_until_cut = self.cut_after.take()?;
+        if bytes_until_cut <= length {
+            return Some(bytes_until_cut);
         }
-        self.cut_after = Some(left - length);
+        self.cut_after = Some(bytes_until_cut - length);
         None
     }
 }

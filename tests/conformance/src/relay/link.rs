@@ -10,7 +10,8 @@ use super::flow::{Direction, Flow, Settings};
 use super::proxy::Relay;
 use crate::suite::network::Network;
 
-/// Runs all links on a dedicated thread, so that they work while a case blocks its own.
+/// The runtime of all links. It has a dedicated thread, so that the links keep working while a case blocks the thread
+/// that the case runs on.
 static RUNTIME: LazyLock<Handle> = LazyLock::new(|| {
     let runtime = Builder::new_current_thread().enable_all().build().expect("failed to build a tokio runtime");
     let handle = runtime.handle().clone();
@@ -35,15 +36,19 @@ pub fn link(target: SocketAddr) -> (SocketAddr, impl Fn(Network) + Send + Sync +
     let set = move |network| {
         let _runtime = RUNTIME.enter();
         let previous = std::mem::replace(&mut *lock(&current), network);
+        // TCP never drops data from the middle of a stream, so connections that may have lost responses must not
+        // continue.
         if previous == Network::RepliesLost {
             relay.reset();
         }
+        // Clear the previous fault. `Forgotten` does so below, atomically with setting its own fault, so that traffic
+        // that was held back stays held back.
         if network != Network::Forgotten {
             relay.heal();
         }
         match network {
             Network::Healthy => {}
-            Network::Slow(by) => relay.set(Direction::ToClient, Flow::Delay(by)),
+            Network::Slow(delay) => relay.set(Direction::ToClient, Flow::Delay(delay)),
             Network::RepliesLost => relay.set(Direction::ToClient, Flow::Swallow),
             Network::Silent => relay.black_hole(),
             Network::Forgotten => relay.heal_and(Settings::forget),

@@ -1,6 +1,6 @@
 //! A TCP relay on 127.0.0.1 that injects network faults.
 //!
-//! [`link()`] creates one for the suite's network hook. Other tests can control a [`Relay`] directly.
+//! [`link()`] creates a relay for the suite's network hook. Other tests can control a [`Relay`] directly.
 mod connection;
 mod counts;
 mod flow;

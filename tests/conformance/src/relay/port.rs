@@ -5,18 +5,21 @@ use std::sync::Arc;
 
 use tokio::net::{TcpListener, TcpSocket};
 
-/// How many connections may wait to be accepted: more than any test opens concurrently. The system's limit applies if
-/// it is lower.
+/// How many connections may wait to be accepted. This is more than any test opens concurrently. If the system's limit
+/// is lower, that limit applies instead.
 const BACKLOG: u32 = 4096;
 
 /// A port on 127.0.0.1 that is reserved for one listener until the last clone of this value is dropped.
 ///
 /// The reservation is a socket that is bound but not listening. Linux does not assign a bound port as an ephemeral
-/// port, but a program that binds it explicitly with `SO_REUSEADDR`, as servers do, can still listen on it. The port
-/// therefore stays reserved before the server starts and while it is down. Afterwards it is not assigned for another
-/// minute, since clients of the old server may still try to reconnect.
+/// port. However, a program can still listen on the port if it binds it explicitly with `SO_REUSEADDR`, as servers do.
+/// The port therefore stays reserved before the server starts and while the server is down.
 ///
-/// Other systems do not let two sockets share a port in this way, so there it is only an unused port.
+/// After the last clone is dropped, the port is kept from being assigned for another minute, since clients of the old
+/// server may still try to reconnect.
+///
+/// Systems other than Linux do not let two sockets share a port in this way. On those systems, the port was unused when
+/// it was chosen, but it is not reserved.
 #[derive(Clone, Debug)]
 pub struct Port {
     _reservation: Option<Arc<Reservation>>,
@@ -39,7 +42,7 @@ impl Port {
         Ok(Self { _reservation: reservation, address })
     }
 
-    /// Reserves two unused ports, of which the second is `distance` higher.
+    /// Reserves two unused ports. The second port's number is the first port's number plus `distance`.
     #[doc(hidden)]
     pub fn reserve_pair(distance: u16) -> io::Result<(Self, Self)> {
         loop {
@@ -51,7 +54,8 @@ impl Port {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => continue,
                 result => result?,
             }
-            // Setting this earlier would let the bind succeed on a port that another test has reserved.
+            // Set `SO_REUSEADDR` only after the bind. With the option set, the bind would succeed even on a port that
+            // another test has reserved.
             reservation.set_reuseaddr(true)?;
             return Ok((first, Self::reserved_by(reservation)?));
         }
@@ -67,7 +71,7 @@ impl Port {
         self.address
     }
 
-    /// Listens on the port. It fails with `AddrInUse` if another socket does.
+    /// Listens on the port. Fails with `AddrInUse` if another socket is already listening on it.
     #[doc(hidden)]
     pub fn listen(&self) -> io::Result<TcpListener> {
         bind_reusable(self.address)?.listen(BACKLOG)
@@ -78,8 +82,8 @@ impl Port {
 struct Reservation(TcpSocket);
 
 impl Drop for Reservation {
-    /// Connects the socket to itself. Closing it then leaves the port in `TIME_WAIT`, which keeps Linux from assigning
-    /// it to any process for 60 s, and needs no file descriptor.
+    /// Connects the socket to itself, so that closing the socket leaves the port in `TIME_WAIT`. For 60 s, Linux then
+    /// does not assign the port to any process. Holding the port in this way needs no file descriptor.
     fn drop(&mut self) {
         if let Ok(address) = self.0.local_addr() {
             let _ = rustix::net::connect(&self.0, &address);
@@ -87,7 +91,8 @@ impl Drop for Reservation {
     }
 }
 
-/// A bound socket that lets another one bind to the same port, as long as only one of them listens.
+/// Returns a socket that is bound to `address`. Other sockets can bind to the same port, as long as only one socket
+/// listens on it.
 fn bind_reusable(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
@@ -103,7 +108,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_dropped_port_is_not_assigned_again() {
-        // Linux chooses among about 7,000 ports at random, so it would repeat dozens of these.
+        // Linux chooses at random among about 7,000 ports. If it could reassign a dropped port, these 1,000 numbers
+        // would contain dozens of duplicates.
         let numbers = HashSet::<u16>::from_iter((0..1000).map(|index| {
             let port = Port::reserve().unwrap();
             // A server may still be listening when its port is dropped.

@@ -32,8 +32,8 @@ use super::port::Port;
 ///
 /// Settings apply immediately to both existing and new connections. Data that was already forwarded still arrives.
 ///
-/// The relay runs as tasks on the runtime that created it, so a test that blocks its runtime must create the relay on
-/// another one. Dropping the relay closes its connections.
+/// The relay runs as tasks on the runtime that created it. A test that blocks its own runtime must therefore create the
+/// relay on a different runtime. Dropping the relay closes its connections.
 #[derive(Debug)]
 pub struct Relay {
     shared: Arc<Shared>,
@@ -46,7 +46,7 @@ impl Relay {
     /// # Errors
     ///
     /// Returns the OS error if no port or file descriptor is available. It is not an error if nothing listens at
-    /// `target`: client connections are reset until a server does.
+    /// `target`: the relay resets client connections until a server starts listening there.
     ///
     /// # Cancel safety
     ///
@@ -95,9 +95,9 @@ impl Relay {
         let listener = lock(&self.shared.listener);
         if let Some(listener) = &*listener {
             // These connections are in the backlog: the kernel has accepted them, but the relay has not.
-            while let Ok(waiting) = rustix::net::accept(listener) {
+            while let Ok(backlogged) = rustix::net::accept(listener) {
                 self.shared.counts.send_modify(|counts| counts.connections += 1);
-                reset_on_close(&waiting);
+                reset_on_close(&backlogged);
             }
         }
         self.change(|settings| settings.reset_before = settings.next_generation());
@@ -113,15 +113,16 @@ impl Relay {
     pub fn refuse(&self) {
         let mut slot = lock(&self.shared.listener);
         if let Some(listener) = slot.take() {
-            // A child process has a copy of the socket until it calls exec, so closing it may not stop the listening.
+            // A newly forked child process has a copy of this socket until it calls exec. Closing only our copy might
+            // leave the socket listening, so shut it down explicitly.
             let _ = shutdown(&listener, Shutdown::Read);
         }
     }
 
-    /// Truncates a response: forwards `bytes` more response bytes, then resets the connection that carried the last
-    /// one. The fault fires only once, so the client's retry can succeed.
+    /// Truncates a response: forwards `bytes` more response bytes, then resets the connection that carried the last of
+    /// those bytes. The fault fires only once, so the client's retry can succeed.
     ///
-    /// Bytes are counted across all connections. With 0, the entire next response is lost.
+    /// Bytes are counted across all connections. If `bytes` is 0, the entire next response is lost.
     pub fn cut_reply_after(&self, bytes: usize) {
         self.change(|settings| settings.cut_after = Some(bytes));
     }
@@ -135,7 +136,8 @@ impl Relay {
         self.heal_and(|_| {});
     }
 
-    /// Heals the relay and applies `change` atomically, so that no held traffic passes in between.
+    /// Heals the relay and applies `change` in one atomic update. If they were two updates, traffic that was being held
+    /// back could pass between them.
     pub(crate) fn heal_and(&self, change: impl FnOnce(&mut Settings)) {
         let mut listener = lock(&self.shared.listener);
         if listener.is_none() {
@@ -178,7 +180,7 @@ impl Drop for Relay {
     }
 }
 
-/// Accepts connections until it is aborted, which also closes them.
+/// Accepts and serves connections until this task is aborted. Aborting the task also closes its connections.
 async fn accept(shared: Arc<Shared>) {
     let mut connections = JoinSet::new();
     let mut settings = shared.settings.subscribe();
@@ -188,11 +190,11 @@ async fn accept(shared: Arc<Shared>) {
                 Ok((client, generation)) => {
                     connections.spawn(serve_connection(client, Arc::clone(&shared), generation));
                 }
-                // There are too many open files. Some may be closed soon.
+                // The process has too many open files. Retry shortly, since some of them may have been closed by then.
                 Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
             },
             Some(_) = connections.join_next() => {}
-            // There may be a listener again.
+            // `heal` may have restored the listener that `refuse` removed, so start a new `accept` call.
             _ = settings.changed() => {}
         }
     }

@@ -10,14 +10,14 @@ use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Store, St
 pub(crate) type AnyVersion = Arc<dyn Any + Send + Sync>;
 pub(crate) type AnyStore = Box<dyn Store<Version = AnyVersion>>;
 
-/// One state of a record.
+/// A record as it was stored at one point in time, with its type-erased version.
 pub(crate) type State = Stored<AnyVersion>;
 
 pub(crate) fn erase(store: impl Store) -> AnyStore {
     Box::new(Erased(store))
 }
 
-/// Forwards the methods that the cases call.
+/// Wraps a store and erases the type of its versions. It forwards only the methods that the cases call.
 #[derive(Debug)]
 struct Erased<S>(S);
 
@@ -30,7 +30,7 @@ fn erase_version<V: Send + Sync + 'static>(stored: Stored<V>) -> State {
     }
 }
 
-fn restore<V: 'static>(version: &AnyVersion) -> &V {
+fn downcast_version<V: 'static>(version: &AnyVersion) -> &V {
     version.downcast_ref().expect("all hooks open the same type of store")
 }
 
@@ -48,7 +48,7 @@ impl<S: Store> Store for Erased<S> {
     }
 
     async fn write(&self, key: &Key, previous: Option<&AnyVersion>, record: &Record) -> Result<Option<State>> {
-        Ok(self.0.write(key, previous.map(restore), record).await?.map(erase_version))
+        Ok(self.0.write(key, previous.map(downcast_version), record).await?.map(erase_version))
     }
 
     async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<State>)> {
@@ -57,7 +57,7 @@ impl<S: Store> Store for Erased<S> {
     }
 
     async fn delete(&self, key: &Key, version: &AnyVersion) -> Result<()> {
-        self.0.delete(key, restore(version)).await
+        self.0.delete(key, downcast_version(version)).await
     }
 
     async fn watch(&self, key: &Key, what: Watching) -> Option<BoxStream<'static, State>> {

@@ -12,9 +12,10 @@ use crate::suite::service::{Entry, Service};
 
 /// A running service with a [`Store`], for [`Suite::for_store`](crate::Suite::for_store).
 ///
-/// Each hook enables further cases. A run lists the rules that it has not checked for lack of one. For the hooks that
-/// any backend can have, convert it with [`Service::from`]. The result already has [`Service::with_evict`] and
-/// [`Service::with_look`], which use the store.
+/// Each hook enables further cases. A run lists the store rules that it could not check because a hook was missing.
+///
+/// To add the hooks that any backend can have, convert this value with [`Service::from`]. The resulting service already
+/// has the hooks [`Service::with_evict`] and [`Service::with_look`], both implemented with the store.
 #[non_exhaustive]
 pub struct StoreService {
     service: Service,
@@ -24,8 +25,8 @@ pub struct StoreService {
 impl StoreService {
     /// Creates a service without hooks.
     ///
-    /// `open` creates a new store on each call, as a separate client would. All must share the same records. It can be
-    /// called outside a runtime.
+    /// `open` creates a new store on each call, as a separate client would. All of these stores must share the same
+    /// records. The suite may call `open` outside an async runtime.
     pub fn new<S: Store>(open: impl Fn() -> S + Send + Sync + 'static) -> Self {
         let open = Arc::new(open);
         let for_backend = Arc::clone(&open);
@@ -38,7 +39,10 @@ impl StoreService {
     }
 
     /// Sets the hook that injects network faults, like [`Service::with_link`]. [`link()`](crate::relay::link) provides
-    /// the relay. The rules for the server's time need it too: a delay shows on which side a clock was read.
+    /// the relay.
+    ///
+    /// The cases that check the server's time also need this hook. They delay responses to find out whether a time was
+    /// read from the server's clock or from the client's.
     #[must_use]
     pub fn with_link<S, L>(mut self, open: impl Fn() -> (S, L) + Send + Sync + 'static) -> Self
     where
@@ -48,18 +52,18 @@ impl StoreService {
         let open = Arc::new(open);
         let for_backend = Arc::clone(&open);
         self.service = self.service.with_link(move || {
-            let (store, set) = for_backend();
-            (RecordBackend::<S>::new(store), set)
+            let (store, set_network) = for_backend();
+            (RecordBackend::<S>::new(store), set_network)
         });
         self.hooks.link = Some(Box::new(move || {
-            let (store, set) = open();
-            (erase(store), Link::new(set))
+            let (store, set_network) = open();
+            (erase(store), Link::new(set_network))
         }));
         self
     }
 
-    /// Sets the hook that opens a store whose requests the server rejects, for example because its database or bucket
-    /// does not exist, or its user has no permissions.
+    /// Sets the hook that opens a store whose requests the server rejects. For example, the store could use a database
+    /// or bucket that does not exist, or a user without permissions.
     #[must_use]
     pub fn with_rejected_client<S: Store>(mut self, open: impl Fn() -> S + Send + Sync + 'static) -> Self {
         self.hooks.rejected = Some(Box::new(move || erase(open())));
@@ -79,6 +83,7 @@ impl fmt::Debug for StoreService {
     }
 }
 
+/// Removes all holders from the lock's record. Starts over if the write conflicts with another client's.
 async fn evict(store: impl Store, name: LockName) {
     let key = Kind::Lock.key(&name);
     loop {
@@ -94,6 +99,7 @@ async fn evict(store: impl Store, name: LockName) {
     }
 }
 
+/// Returns an entry for each holder and waiter of the lock that has not expired.
 async fn entries(store: impl Store, name: LockName) -> Vec<Entry> {
     let snapshot = store.read(&Kind::Lock.key(&name)).await.expect("the read failed");
     store.close();

@@ -44,6 +44,7 @@ impl Options {
                 "--suite" => options.version = Some(parse_version(&read_value()?)?),
                 "--report" => options.report = Some(read_value()?.into()),
                 "--junit" => options.junit = Some(read_value()?.into()),
+                // These flags take no value, so compare the whole argument instead of the part before `=`.
                 _ if text == "--strict" => options.is_strict = true,
                 _ if text == "--fail-if-empty" => options.fails_if_empty = true,
                 _ => options.rest.push(argument),

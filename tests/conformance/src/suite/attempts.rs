@@ -9,11 +9,11 @@ use crate::suite::failure::{AttemptFailure, Evidence, Failure, Outcome};
 use crate::suite::time_scale::TimeScale;
 use crate::{Case, Need, Suite, Trial};
 
-/// How often a case is attempted on a machine that is too slow. Each retry doubles the TTLs and timeouts.
+/// The maximum number of attempts at a case on a machine that is too slow. Each retry doubles the TTLs and timeouts.
 const MAX_ATTEMPTS: usize = 4;
 
 impl Suite {
-    /// Runs a case, and passes the failure of each attempt that is retried to `on_retry`.
+    /// Runs a case. Before each retry, calls `on_retry` with the failure of the previous attempt.
     pub(super) fn run_case(&self, case: &Case, mut on_retry: impl FnMut(Failure)) -> Outcome {
         if let Some(problem) = self.configuration_error() {
             return Outcome::Failed(Failure::new(Evidence::Answer, problem));
@@ -23,11 +23,11 @@ impl Suite {
             Ok(Some(reason)) => return Outcome::Skipped(reason),
             Ok(None) => {}
         }
-        // With paused time, each case has its own service.
-        let restarts = case.needs.contains(&Need::Restart) && !self.paused_time;
+        // With paused time, each case has its own service, so a restart does not disturb other cases.
+        let restarts_shared_service = case.needs.contains(&Need::Restart) && !self.paused_time;
         let _exclusive;
         let _shared;
-        if restarts {
+        if restarts_shared_service {
             _exclusive = self.restart_lock.write().unwrap_or_else(PoisonError::into_inner);
         } else {
             _shared = self.restart_lock.read().unwrap_or_else(PoisonError::into_inner);
@@ -72,7 +72,8 @@ impl Suite {
         let runtime = self.runtime();
         let trial = {
             let _entered = runtime.enter();
-            // Paused time belongs to one runtime, and so must the locks that depend on it.
+            // Each runtime has its own paused clock. A service whose locks expire by that clock cannot be shared with
+            // other runtimes, so start a new service inside this runtime.
             let service = if self.paused_time { (self.start)().map(Arc::new) } else { self.service() };
             let service = service.map_err(|reason| Failure::new(Evidence::Panic, reason))?;
             Trial::new(service, time_scale, self.paused_time, self.version)

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use crate::suite::need::Environment;
 use crate::{Need, Trial};
 
-/// Starts the skip reason of a store's case whose hook is missing.
+/// The prefix of the skip reason when a store case is skipped because a hook is missing.
 pub(crate) const NOT_CHECKED: &str = "not checked: ";
 
 /// A single test case of the suite.
@@ -40,7 +40,8 @@ impl Case {
     /// Returns the unmet needs as a skip reason, if there are any.
     pub(crate) fn skip_reason(&self, environment: &Environment<'_>) -> Option<String> {
         let unmet = self.unmet(environment, |_| true)?;
-        // A rule for a feature that the store lacks does not apply. Any other still has to hold.
+        // If the store lacks the feature that a rule is about, the rule does not apply. If only a hook is missing, the
+        // store must still obey the rule, so report the rule as not checked.
         let is_unchecked_rule = self.group == "store" && self.backend_skip_reason(environment).is_none();
         Some(if is_unchecked_rule { format!("{NOT_CHECKED}{unmet}") } else { unmet })
     }
@@ -63,17 +64,19 @@ impl fmt::Debug for Case {
     }
 }
 
-/// Defines a group's table of cases: the group's name, then each case's function, with the suite version that
-/// introduced it (unless that is 1) and its needs.
+/// Defines a group's table of cases. The input is the group's name, followed by one entry per case. An entry has these
+/// parts: the case's function, `since` and the suite version that introduced the case (omitted for version 1), and
+/// `needs` and the case's requirements (omitted if it has none).
 ///
-/// A function that is not in its table is dead code, which the compiler reports.
+/// If a case's function is missing from the table, the compiler reports the function as dead code.
 macro_rules! cases {
     ($group:literal: $($function:ident $(since $since:literal)? $(needs $($need:ident)+)?),+ $(,)?) => {
         pub(crate) const CASES: &[$crate::Case] = &[$(
             $crate::Case {
                 group: $group,
                 function: stringify!($function),
-                // The last of the list: the case's own version, or the first one.
+                // The list is `[1]` or `[1, $since]`, so its last element is `$since` if that was given, and otherwise
+                // 1.
                 since: { let versions: &[u32] = &[1, $($since)?]; versions[versions.len() - 1] },
                 needs: &[$($($crate::Need::$need),+)?],
                 body: |t| Box::pin($function(t)),

@@ -3,8 +3,11 @@ use crate::suite::failure::{Evidence, Failure, Outcome};
 use crate::suite::former_names::{REMOVED, updated};
 use crate::{Suite, cases};
 
-/// The expected skips need not list these cases, so that released lists stay valid. Other cases need the same
-/// capabilities, and their skips reveal a loss.
+/// Cases that a backend may skip without listing them in its expected skips. This keeps the lists that were written for
+/// earlier releases valid.
+///
+/// A backend that loses a capability by accident is still caught: other cases need the same capabilities, and those
+/// cases would be skipped unexpectedly.
 const OPTIONAL_SKIPS: [&str; 3] = [
     "watching::a_watch_whose_connection_broke_does_not_sleep_on",
     "watching::an_idle_watch_still_notifies_a_waiter",
@@ -22,7 +25,8 @@ impl Suite {
         let Some(expected) = self.checked_skips() else { return Outcome::Passed };
         let mut expected: Vec<String> = expected.iter().map(|entry| updated(entry)).collect();
         expected.retain(|entry| !REMOVED.contains(&entry.as_str()));
-        // Expected skips can be derived from the list of cases, which includes those of later versions.
+        // Ignore entries for cases of later suite versions. A user may have derived the expected skips from the list of
+        // all cases, which includes those cases.
         expected.retain(|entry| !cases::all().any(|case| case.since > self.version && case.name() == *entry));
         let mut problems = Vec::new();
         let mut skipped = Vec::new();
@@ -44,7 +48,7 @@ impl Suite {
         if let Err(reason) = checked {
             return Outcome::Unavailable(reason);
         }
-        // The remaining entries matched no case.
+        // The loop has removed every entry that names a case, so the remaining entries name cases that do not exist.
         problems.extend(expected.iter().map(|entry| format!("{entry:?} is an expected skip, but no such case exists")));
         if problems.is_empty() {
             return Outcome::Passed;
@@ -70,9 +74,9 @@ mod tests {
     #[test]
     fn the_expected_skips_are_compared_both_ways() {
         assert!(matches!(suite().check_skips(), Outcome::Passed));
-        let runs = "7_no_trace::waiters_are_served_in_order";
-        let problems = message(suite().with_expected_skips([runs, "no::such_case"]).check_skips());
-        assert!(problems.contains(&format!("{runs:?} is an expected skip, but is not skipped")), "{problems}");
+        let not_skipped = "7_no_trace::waiters_are_served_in_order";
+        let problems = message(suite().with_expected_skips([not_skipped, "no::such_case"]).check_skips());
+        assert!(problems.contains(&format!("{not_skipped:?} is an expected skip, but is not skipped")), "{problems}");
         assert!(problems.contains("\"no::such_case\" is an expected skip, but no such case exists"), "{problems}");
     }
 

@@ -70,33 +70,38 @@ pub(crate) type CallSite = &'static Location<'static>;
 /// The panic payload that ends an attempt at a case.
 pub(crate) struct AttemptFailure {
     pub(crate) failure: Failure,
-    /// Whether a slow machine could explain the failure. If so, it counts only if it recurs with longer TTLs.
+    /// Whether a slow machine could explain the failure. If so, the case is retried, and fails only if the failure
+    /// recurs with longer TTLs.
     pub(crate) is_retryable: bool,
 }
 
 /// Ends the case with a failure at the line `at`.
 ///
-/// It unwinds like a failed assertion, but bypasses the panic hook, so that the suite prints it only once, at the end.
+/// This unwinds like a failed assertion, but bypasses the panic hook. The failure is therefore printed only once, by
+/// the suite at the end of the run.
 pub(crate) fn fail(at: CallSite, evidence: Evidence, message: String) -> ! {
     resume_unwind(Box::new(AttemptFailure::from(Failure { at: Some(at), ..Failure::new(evidence, message) })))
 }
 
-/// Ends the case because a call failed with an error of this kind. `Unavailable` is retried with longer times, since
-/// a slow machine causes it too.
+/// Ends the case because a call failed with an error of this kind. If the kind is `Unavailable`, the case is retried
+/// with longer TTLs and timeouts, since a slow machine can cause that error too.
 pub(crate) fn fail_with_error(kind: ErrorKind, at: CallSite, message: String) -> ! {
     let failure = Failure { at: Some(at), ..Failure::new(Evidence::Answer, message) };
     resume_unwind(Box::new(AttemptFailure { failure, is_retryable: kind == ErrorKind::Unavailable }))
 }
 
-/// Returns whether an error reports an expired lease. It takes the parts, since a child process sends only those.
+/// Returns whether an error reports an expired lease. This takes the error's kind and message instead of an `Error`,
+/// since a child process sends only those two.
 pub(crate) fn is_expiry(kind: ErrorKind, message: &str) -> bool {
     kind == ErrorKind::Lost && message.contains(&LossReason::Expired.to_string())
 }
 
-/// Ends this attempt, so that the case is retried with longer times. `reason` describes what was too late.
+/// Ends this attempt, so that the case is retried with longer TTLs and timeouts. `reason` describes what happened too
+/// late.
 ///
-/// A retry hides an intermittent fault. The caller must therefore have evidence of slowness: a lease has expired, or a
-/// measured duration is too long. It must first check every result that slowness cannot explain.
+/// A retry can hide an intermittent fault in the backend. The caller must therefore have evidence of slowness: a lease
+/// has expired, or a measured duration is too long. Before calling this, the caller must also check every result that
+/// slowness cannot explain.
 #[track_caller]
 pub(crate) fn too_slow(reason: impl fmt::Display) -> ! {
     let message = format!("the machine or service is too slow for this case: {reason}");

@@ -1,4 +1,4 @@
-//! Former case names, which users' expected skips and filters may still contain.
+//! The former names of cases. Users may still have these names in their expected skips and filters.
 
 /// Renamed cases: the former name and the current one, both without the group.
 const RENAMED: [(&str, &str); 7] = [

@@ -37,16 +37,16 @@ struct CaseReport {
     name: String,
     since: u32,
     outcome: &'static str,
-    /// Why it did not pass.
+    /// Why the case did not pass, or null if it passed.
     reason: Option<String>,
     seconds: Option<f64>,
-    /// 0 if it did not run.
+    /// How many times the case was attempted, or 0 if it did not run.
     attempts: usize,
     /// Why each attempt before the last one failed.
     retries: Vec<String>,
 }
 
-/// Returns the report of one suite, or an array of those of several.
+/// Returns one report for a single suite, or an array of reports for several.
 pub(super) fn render(runs: &[(&Suite, &Results)]) -> String {
     let reports = Vec::from_iter(runs.iter().map(|(suite, results)| Report::new(suite, results)));
     let json = match &reports[..] {

@@ -1,4 +1,5 @@
-//! The report that `--junit FILE` writes. Retries have the elements of Maven Surefire, as in cargo-nextest's reports.
+//! The report that `--junit FILE` writes. Retries are reported with the XML elements that Maven Surefire defines, as in
+//! cargo-nextest's reports.
 use std::io;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::suite::results::{CaseResult, Results, in_ci};
 
 type Xml = Writer<Vec<u8>>;
 
-/// Returns a document with a `testsuite` for each suite, which has its selected cases.
+/// Returns an XML document with one `testsuite` element per suite. Each element contains the suite's selected cases.
 pub(super) fn render(runs: &[(&Suite, &Results)]) -> String {
     let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
     write_document(&mut xml, runs).expect("writing to memory cannot fail");
@@ -30,7 +31,7 @@ fn write_suite(xml: &mut Xml, suite: &Suite, results: &Results) -> io::Result<()
     cases.sort_by(|a, b| a.name.cmp(&b.name));
     let count = |tag| cases.iter().filter(|case| outcome_tag(&case.outcome) == Some(tag)).count().to_string();
     let time: Duration = cases.iter().map(|case| case.duration).sum();
-    let name = clean(&suite.name);
+    let name = sanitize(&suite.name);
     let element = xml.create_element("testsuite").with_attributes([
         ("name", name.as_str()),
         ("tests", &cases.len().to_string()),
@@ -43,24 +44,25 @@ fn write_suite(xml: &mut Xml, suite: &Suite, results: &Results) -> io::Result<()
 }
 
 fn write_case(xml: &mut Xml, suite: &str, case: &CaseResult) -> io::Result<()> {
-    // Some CI systems ignore the suite's name, and merge cases with the same class and name.
+    // Use the suite's name as the class name. Some CI systems ignore the name of the `testsuite`, and would merge cases
+    // from different suites if they had the same class name and case name.
     let time = format!("{:.3}", case.duration.as_secs_f64());
     let attributes = [("classname", suite), ("name", &case.name), ("time", &time)];
     let content = |xml: &mut Xml| {
         match (&case.outcome, outcome_tag(&case.outcome)) {
             (Outcome::Failed(failure), Some(tag)) => {
-                let details = clean(&failure.to_string());
-                describe(xml, tag, failure).write_text_content(BytesText::new(&details))?;
+                let details = sanitize(&failure.to_string());
+                failure_element(xml, tag, failure).write_text_content(BytesText::new(&details))?;
             }
             (Outcome::Skipped(reason) | Outcome::Unavailable(reason), Some(tag)) => {
-                xml.create_element(tag).with_attribute(("message", clean(reason).as_str())).write_empty()?;
+                xml.create_element(tag).with_attribute(("message", sanitize(reason).as_str())).write_empty()?;
             }
             _ => {}
         }
         let tag = if matches!(case.outcome, Outcome::Passed) { "flakyFailure" } else { "rerunFailure" };
         for retry in &case.retries {
-            let details = clean(&retry.to_string());
-            describe(xml, tag, retry).write_inner_content(|xml| {
+            let details = sanitize(&retry.to_string());
+            failure_element(xml, tag, retry).write_inner_content(|xml| {
                 xml.create_element("stackTrace").write_text_content(BytesText::new(&details)).map(drop)
             })?;
         }
@@ -78,13 +80,13 @@ fn outcome_tag(outcome: &Outcome) -> Option<&'static str> {
     }
 }
 
-fn describe<'a>(xml: &'a mut Xml, tag: &'a str, failure: &Failure) -> ElementWriter<'a, Vec<u8>> {
-    let message = clean(failure.message.lines().next().unwrap_or_default());
+fn failure_element<'a>(xml: &'a mut Xml, tag: &'a str, failure: &Failure) -> ElementWriter<'a, Vec<u8>> {
+    let message = sanitize(failure.message.lines().next().unwrap_or_default());
     xml.create_element(tag)
         .with_attributes([("message", message.as_str()), ("type", &format!("{:?}", failure.evidence))])
 }
 
-/// Replaces the characters that XML cannot represent, even as references.
-fn clean(text: &str) -> String {
+/// Replaces the characters that XML cannot represent, not even as character references.
+fn sanitize(text: &str) -> String {
     text.replace(|c: char| (c < ' ' && c != '\n' && c != '\t') || matches!(c, '\u{fffe}' | '\u{ffff}'), "\u{fffd}")
 }

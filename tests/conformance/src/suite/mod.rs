@@ -31,11 +31,12 @@ use crate::suite::time_scale::TimeScale;
 use crate::trial::instance::Instance;
 use crate::{Case, Service, cases};
 
-/// Cases can run concurrently because they use different lock names, and mostly wait for leases to expire.
+/// How many cases run concurrently by default. Cases do not interfere with each other, because they use different lock
+/// names. They also cause little load, because they mostly wait for leases to expire.
 const DEFAULT_PARALLELISM: usize = 16;
 
-/// The cases that delete a watermark or read a queue. This is not a [`Need`](crate::Need), because the needs of a
-/// released case never change.
+/// The cases that need all servers to be up, because they delete a watermark or read a queue. This requirement is not
+/// expressed as a [`Need`](crate::Need), because the needs of a case must not change once the case has been released.
 const CASES_FOR_ALL_SERVERS: [&str; 4] = [
     "looking::waiters_are_listed_unless_that_is_unsupported",
     "once_per_period::a_period_in_the_future_is_an_error_until_it_is_reset",
@@ -49,10 +50,10 @@ pub struct Suite {
     start: Start,
     started: OnceLock<Result<Arc<Service>, String>>,
     pub(crate) connect: Option<Connect>,
-    /// `None` if they are not checked.
+    /// The names of the cases that the backend is expected to skip, or `None` if skips are not checked.
     pub(crate) expected_skips: Option<Vec<String>>,
     has_store: bool,
-    /// What the summary adds if a case was skipped for lack of a link.
+    /// A line that is added to the summary if a case was skipped because the service has no link hook.
     pub(crate) link_hint: Option<&'static str>,
     pub(crate) is_in_use: bool,
     is_degraded: bool,
@@ -61,7 +62,8 @@ pub struct Suite {
     pub(crate) parallelism: usize,
     time_scale: TimeScale,
     paused_time: bool,
-    /// Held for writing by a case that restarts the service, since that would disturb all other cases.
+    /// A restart of the service would disturb all other cases. A case that restarts the service therefore holds this
+    /// lock for writing, and every other case holds it for reading.
     restart_lock: RwLock<()>,
 }
 
@@ -105,9 +107,11 @@ impl Suite {
     /// Creates a suite that checks each rule of a [`Store`](lock_record::Store), and then runs all other cases on its
     /// [`RecordBackend`](lock_record::RecordBackend).
     ///
-    /// It is like [`starting`](Self::starting), but `start` returns a [`StoreService`](crate::StoreService), or the
-    /// [`Service`] made from one. The default [version](Self::with_version) is 8, and skips are checked only with
-    /// [`with_expected_skips`](Self::with_expected_skips), which does not list the store's own cases.
+    /// This is like [`starting`](Self::starting), except that `start` returns a [`StoreService`](crate::StoreService),
+    /// or a [`Service`] that was converted from one.
+    ///
+    /// The default [version](Self::with_version) is 8. Skips are checked only if you call
+    /// [`with_expected_skips`](Self::with_expected_skips). Do not include the store's own cases in that list.
     ///
     /// ```
     /// # use std::net::SocketAddr;
@@ -168,8 +172,8 @@ impl Suite {
 
     /// Marks the service as shared with other users.
     ///
-    /// The suite then skips cases whose lock names could collide with theirs, and does not check the [expected
-    /// skips](Self::with_expected_skips).
+    /// The suite then skips the cases whose lock names could collide with those of the other users. It also does not
+    /// check the [expected skips](Self::with_expected_skips).
     #[must_use]
     pub fn with_service_in_use(mut self) -> Self {
         self.is_in_use = true;
@@ -178,24 +182,26 @@ impl Suite {
 
     /// Marks the service as degraded: a minority of its servers is down for the whole run.
     ///
-    /// The suite then skips the cases that delete a watermark or list waiters, which a backend may refuse until all
-    /// servers respond.
+    /// The suite then skips the cases that delete a watermark or list waiters, because a backend is allowed to refuse
+    /// those operations until all servers respond.
     #[must_use]
     pub fn with_degraded_service(mut self) -> Self {
         self.is_degraded = true;
         self
     }
 
-    /// Selects the suite version to run. Cases from later versions are reported as ignored. `--suite` overrides it.
+    /// Selects the suite version to run. Cases from later versions are reported as ignored. `--suite` overrides this
+    /// setting.
     ///
     /// The default is 1. New cases and stricter checks go into a new version, so that updating this crate does not fail
     /// a run that passed. [`Suite::VERSION`] is always the newest.
     ///
     /// Version 2 has the cases of version 1, with two stricter checks for services with a [link](Service::with_link):
     ///
-    /// - The release that has to stop a delayed acquire request is sent only after the backend has reconnected.
-    /// - The cases that use [`Network::Forgotten`](crate::Network::Forgotten) fail if the link ignores it. This is
-    ///   detected only if the service responds within 50 ms.
+    /// - When a release has to keep a delayed acquire request from taking effect, the suite sends that release only
+    ///   after the backend has reconnected.
+    /// - The cases that use [`Network::Forgotten`](crate::Network::Forgotten) fail if the link ignores that state. The
+    ///   suite can detect such a link only if the service responds within 50 ms.
     ///
     /// Version 3 adds cases for semaphores, sets of locks and leader election. They need no capability, so the expected
     /// skips stay the same. `docs/internals-conformance.md` lists the later versions.
@@ -208,7 +214,8 @@ impl Suite {
     /// Fails a case instead of retrying it, as `--strict` does.
     ///
     /// By default, a case is retried up to three times with longer TTLs if a lease has expired or the service was
-    /// unavailable, since a slow machine causes both. That can also hide a backend that is unavailable now and then.
+    /// unavailable, since a slow machine can cause either. However, the retries can also hide a backend that is
+    /// intermittently unavailable.
     #[must_use]
     pub fn with_strict_mode(mut self) -> Self {
         self.is_strict = true;
@@ -245,8 +252,10 @@ impl Suite {
     /// Use this only for in-memory backends that read the time from tokio (`Clock::tokio`). It does not work with a
     /// backend that waits for the network, a disk or another thread.
     ///
-    /// The suite must be created with [`Suite::starting`], whose `start` function is then called once per case, inside
-    /// that case's runtime. Requires the `paused-time` feature, which is enabled by default.
+    /// The suite must be created with [`Suite::starting`]. With paused time, its `start` function is called once per
+    /// case, inside that case's runtime.
+    ///
+    /// This method requires the `paused-time` feature, which is enabled by default.
     #[cfg(feature = "paused-time")]
     #[must_use]
     pub fn with_paused_time(mut self) -> Self {

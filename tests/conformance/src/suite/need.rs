@@ -49,7 +49,7 @@ pub enum Need {
     Revisions,
     /// The store has a hook that injects network faults: [`StoreService::with_link`](crate::StoreService::with_link).
     StoreLink,
-    /// The store has a hook whose requests the server rejects:
+    /// The store has a hook that opens a client whose requests the server rejects:
     /// [`StoreService::with_rejected_client`](crate::StoreService::with_rejected_client).
     RejectedClient,
 }

@@ -13,7 +13,7 @@ pub(super) struct Results(Mutex<Vec<CaseResult>>);
 
 #[derive(Debug)]
 pub(super) struct CaseResult {
-    /// Without the suite's name.
+    /// The case's name, without the suite's name as a prefix.
     pub(super) name: String,
     /// The suite version that introduced the case.
     pub(super) since: u32,
@@ -24,7 +24,8 @@ pub(super) struct CaseResult {
 }
 
 impl Results {
-    /// Runs a case and records its result. `run` adds the retries to its argument.
+    /// Runs a case by calling `run`, and records the result. `run` receives a list, to which it must add the failure of
+    /// each attempt that it retries.
     pub(super) fn record(&self, name: &str, since: u32, run: impl FnOnce(&mut Vec<Failure>) -> Outcome) -> Outcome {
         let clock = Clock::system();
         let started = clock.now();
@@ -35,7 +36,8 @@ impl Results {
         outcome
     }
 
-    /// The comparison of the skips, which belongs to no version, does not count.
+    /// Returns whether at least one case was run rather than skipped. The test that compares the skips with the
+    /// expected ones is not a case. It is recorded with version 0, and does not count.
     pub(super) fn has_run_a_case(&self) -> bool {
         self.cases().iter().any(|case| case.since > 0 && case.attempts() > 0)
     }
@@ -61,7 +63,7 @@ impl CaseResult {
     }
 }
 
-/// Returns whether a missing service fails the run.
+/// Returns whether the `CI` environment variable marks this as a CI run, in which a missing service is a failure.
 pub(super) fn in_ci() -> bool {
     std::env::var("CI").is_ok_and(|ci| !matches!(ci.as_str(), "" | "0" | "false"))
 }

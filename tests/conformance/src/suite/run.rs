@@ -31,7 +31,8 @@ impl Suite {
     /// `--test-threads` and so on), as well as `--suite`, `--strict`, `--fail-if-empty`, `--report` and `--junit`.
     /// See `docs/conformance.md`.
     ///
-    /// In a child process spawned by a case, this executes that case's commands instead.
+    /// If this process is a child that a case has spawned, this method executes that case's commands instead of running
+    /// the suite.
     pub fn run(self) -> ExitCode {
         Self::run_together([self])
     }
@@ -62,22 +63,23 @@ impl Suite {
     }
 }
 
-/// Returns `true` if this is a child process spawned by a case, in which case it should only call [`Suite::run`].
+/// Returns `true` if this process is a child that a case has spawned. Such a process should do nothing but call
+/// [`Suite::run`].
 ///
-/// A program that embeds the suite must check this before it parses its arguments, because child processes are started
-/// without any.
+/// A program that embeds the suite must call this function before it parses its arguments, because child processes are
+/// started without arguments.
 pub fn is_asked_by_a_case() -> bool {
     std::env::var_os(ADDRESS).is_some()
 }
 
-fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+fn run(suites: impl IntoIterator<Item = Suite>, command_line: impl IntoIterator<Item = OsString>) -> ExitCode {
     if let Some(address) = std::env::var_os(ADDRESS) {
         return match suites.into_iter().next() {
             Some(suite) => suite.serve(&address.to_string_lossy()),
             None => ExitCode::SUCCESS,
         };
     }
-    let options = match Options::parse(arguments) {
+    let options = match Options::parse(command_line) {
         Ok(options) => options,
         Err(error) => {
             eprintln!("error: {error}");
@@ -98,26 +100,26 @@ fn run(suites: impl IntoIterator<Item = Suite>, arguments: impl IntoIterator<Ite
     }
     arguments.test_threads.get_or_insert(runs.iter().map(|run| run.suite.parallelism).sum());
     let prefix = |suite: &Suite| if runs.len() == 1 { String::new() } else { format!("{}::", suite.name) };
-    let tests = Vec::from_iter(runs.iter().flat_map(|run| tests(run, &prefix(&run.suite), &arguments)));
+    let tests = Vec::from_iter(runs.iter().flat_map(|run| build_tests(run, &prefix(&run.suite), &arguments)));
     let matches_nothing = tests.iter().all(|test| arguments.is_filtered_out(test));
     let mut status = libtest_mimic::run(&arguments, tests).exit_code();
 
-    let runs = Vec::from_iter(runs.iter().map(|run| (&run.suite, &run.results)));
-    print_summary(&runs, &arguments, matches_nothing);
+    let finished = Vec::from_iter(runs.iter().map(|run| (&run.suite, &run.results)));
+    print_summary(&finished, &arguments, matches_nothing);
     let is_empty =
-        if arguments.list { matches_nothing } else { !runs.iter().any(|(_, results)| results.has_run_a_case()) };
+        if arguments.list { matches_nothing } else { !finished.iter().any(|(_, results)| results.has_run_a_case()) };
     if options.fails_if_empty && is_empty {
         eprintln!("error: no conformance case ran; check the filter, --suite and the reasons for skips");
         status = ExitCode::FAILURE;
     }
     let mut reports = Vec::new();
     if let Some(file) = options.report {
-        reports.push((file, json::render(&runs)));
+        reports.push((file, json::render(&finished)));
     }
     if let Some(file) = options.junit
         && !arguments.list
     {
-        reports.push((file, junit::render(&runs)));
+        reports.push((file, junit::render(&finished)));
     }
     for (file, text) in reports {
         if let Err(error) = write_report(&file, &text) {
@@ -136,10 +138,11 @@ fn write_report(file: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Returns a suite's tests, with `prefix` before their names.
-fn tests(run: &Arc<SuiteRun>, prefix: &str, arguments: &Arguments) -> Vec<libtest_mimic::Trial> {
-    let test = |case: &'static Case| {
-        // A runner that starts a process for each case (cargo nextest) lists the ignored tests in advance. In a normal
-        // run, the reason can be printed instead.
+fn build_tests(run: &Arc<SuiteRun>, prefix: &str, arguments: &Arguments) -> Vec<libtest_mimic::Trial> {
+    let test_for_case = |case: &'static Case| {
+        // A runner that starts one process per case, such as cargo nextest, lists the ignored tests in advance, so a
+        // skipped case must be flagged as ignored for it. A normal run leaves the flag unset. The case then skips
+        // itself when it is run, which lets the runner print the reason.
         let is_ignored = (arguments.list || arguments.ignored) && matches!(run.suite.skip_reason(case), Ok(Some(_)));
         let name = format!("{prefix}{}", case.name());
         let run = Arc::clone(run);
@@ -155,7 +158,7 @@ fn tests(run: &Arc<SuiteRun>, prefix: &str, arguments: &Arguments) -> Vec<libtes
         });
         test.with_ignored_flag(is_ignored)
     };
-    let mut tests = Vec::from_iter(run.suite.cases().map(test));
+    let mut tests = Vec::from_iter(run.suite.cases().map(test_for_case));
     if run.suite.checked_skips().is_some() {
         let run = Arc::clone(run);
         let check = move || {
@@ -185,12 +188,17 @@ fn print_summary(runs: &[(&Suite, &Results)], arguments: &Arguments, matches_not
         };
         text += &format!("No conformance case matches the {filter}, so nothing was checked.\n");
     }
-    // Programs parse a listing and JSON. Either stream may be closed.
-    let is_parsed = arguments.list || arguments.format == Some(FormatSetting::Json);
-    let _ = if is_parsed { io::stderr().write_all(text.as_bytes()) } else { io::stdout().write_all(text.as_bytes()) };
+    // Other programs parse the output of `--list` and the JSON format, so in those modes the summary goes to standard
+    // error. A write error is ignored, since either stream may be closed.
+    let is_stdout_parsed = arguments.list || arguments.format == Some(FormatSetting::Json);
+    let _ = if is_stdout_parsed {
+        io::stderr().write_all(text.as_bytes())
+    } else {
+        io::stdout().write_all(text.as_bytes())
+    };
 }
 
-/// The outcome for the test runner. Outside CI, a missing service is not a failure.
+/// Converts an outcome to the test runner's result. A missing service is a failure only in CI.
 fn completion(outcome: Outcome, in_ci: bool) -> Result<Completion, Failed> {
     match outcome {
         Outcome::Passed => Ok(Completion::Completed),

@@ -13,7 +13,8 @@ pub(crate) struct Seed(u64);
 const VARIABLE: &str = "LOCK_CONFORMANCE_SEED";
 
 impl Seed {
-    /// Returns the seed from the environment, or a random one. Prints it immediately, since the run may be killed.
+    /// Returns the seed from the environment, or a random seed if the variable is not set. Prints the seed immediately,
+    /// since the run may be killed before it can report anything.
     ///
     /// # Panics
     ///
@@ -26,25 +27,28 @@ impl Seed {
             Err(_) => fastrand::u64(..),
         };
         let seed = Self(number);
-        // In one write, since other threads print too. Standard error may be closed.
+        // Use a single write, so that the output of other threads does not interleave with the line. Ignore an error,
+        // since standard error may be closed.
         let _ = std::io::stderr().write_all(format!("{case}: {seed}\n").as_bytes());
         seed
     }
 
-    /// Seeds the thread's generator, from which a client on this thread takes its jitter, until the result is dropped.
+    /// Seeds this thread's random generator until the returned guard is dropped. A client that runs on this thread
+    /// takes its jitter from that generator.
     pub(crate) fn seed_thread(self) -> SeededThread {
         let previous = fastrand::get_seed();
         fastrand::seed(self.0);
         SeededThread { previous }
     }
 
-    /// Returns the generator for the task `number`, which is independent of the other tasks.
+    /// Returns the random generator for the task `number`. Each task's generator is independent of the others.
     pub(crate) fn rng(self, number: usize) -> Rng {
         Rng::with_seed(self.0.wrapping_add(number as u64))
     }
 }
 
-/// Restores the thread's generator, so that later cases do not repeat their random lock names.
+/// Restores the thread's random generator when dropped. Otherwise, later cases on the thread would continue from the
+/// fixed seed, and generate the same lock names again.
 pub(crate) struct SeededThread {
     previous: u64,
 }

@@ -15,7 +15,7 @@ use crate::trial::instance::Instance;
 /// service-specific tools. Cases whose hook is missing are reported as ignored, with the reason. Anything that the
 /// hooks own, such as a server or a directory, lives until the last case finishes.
 ///
-/// A hook should panic if it fails, which fails the case.
+/// A hook should panic if it cannot do its job. The panic fails the case.
 ///
 /// ```
 /// # use lock_conformance::{Service, Suite};
@@ -69,8 +69,8 @@ impl Service {
     /// Sets the hook that deletes a held lock, as an operator would by removing its key or node with the service's own
     /// tools. The hook must not notify the holder.
     ///
-    /// On a slow machine, the lock can expire before the hook runs. The hook may then panic, and the case is retried
-    /// with longer times.
+    /// On a slow machine, the lock can expire before the hook runs. The hook is allowed to panic if that happens, and
+    /// the case is then retried with longer TTLs and timeouts.
     #[must_use]
     pub fn with_evict<F>(mut self, evict: impl Fn(LockName) -> F + Send + Sync + 'static) -> Self
     where
@@ -95,7 +95,7 @@ impl Service {
     ///
     /// `open` returns a backend instance that reaches the service over a dedicated link, and a function that sets
     /// the [`Network`] state of that link. The link must start out healthy, and each state change must also apply to
-    /// requests in flight. [`link()`](crate::relay::link) creates one for a TCP server.
+    /// requests in flight. [`link()`](crate::relay::link) creates such a link to a TCP server.
     #[must_use]
     pub fn with_link<B, L>(mut self, open: impl Fn() -> (B, L) + Send + Sync + 'static) -> Self
     where
@@ -103,8 +103,8 @@ impl Service {
         L: Fn(Network) + Send + Sync + 'static,
     {
         self.link = Some(Box::new(move |clock_offset| {
-            let (backend, set) = Clock::ahead_by(clock_offset, &open);
-            (Instance::new(backend, clock_offset), Link::new(set))
+            let (backend, set_network) = Clock::ahead_by(clock_offset, &open);
+            (Instance::new(backend, clock_offset), Link::new(set_network))
         }));
         self
     }

@@ -7,16 +7,16 @@ use crate::suite::failure::Failure;
 use crate::suite::results::{CaseResult, Results};
 use crate::{Need, Suite};
 
-/// Reports a retry on standard error, which may be closed.
+/// Reports a retry on standard error. A write error is ignored, since standard error may be closed.
 pub(super) fn print_retry(case: &str, failure: &Failure) {
-    // In one write, since other threads print too.
+    // Use a single write, so that the output of other threads does not interleave with the line.
     let _ = std::io::stderr().write_all(format!("retrying {case}: {}\n", failure.message).as_bytes());
 }
 
 /// Returns the lines that follow the test runner's totals.
 pub(super) fn render(suite: &Suite, results: &Results) -> Vec<String> {
-    let cases = results.cases();
-    let (newer, cases): (Vec<_>, Vec<_>) = cases.iter().partition(|case| case.since > suite.version);
+    let all_cases = results.cases();
+    let (newer, cases): (Vec<_>, Vec<_>) = all_cases.iter().partition(|case| case.since > suite.version);
     let mut lines = skips(&cases);
     let lacks_link = |case: &&CaseResult| case.skip_reason() == Some(&Need::Link.to_string());
     if cases.iter().any(lacks_link) {
@@ -31,17 +31,17 @@ pub(super) fn render(suite: &Suite, results: &Results) -> Vec<String> {
 fn skips(cases: &[&CaseResult]) -> Vec<String> {
     let mut by_reason = BTreeMap::<&str, usize>::new();
     for reason in cases.iter().filter_map(|case| case.skip_reason()) {
-        // A case with several unmet needs counts for the first one.
+        // A case with several unmet needs is counted only under the first of them.
         let first = reason.split_once(", needs ").map_or(reason, |(first, _)| first);
         *by_reason.entry(first.trim_start_matches(NOT_CHECKED)).or_default() += 1;
     }
     if by_reason.is_empty() {
         return Vec::new();
     }
-    let heading = format!("Skipped {}:", count(by_reason.values().sum(), "case"));
+    let heading = format!("Skipped {}:", count_with_noun(by_reason.values().sum(), "case"));
     let mut rows = Vec::from_iter(by_reason);
-    rows.sort_by_key(|(_, cases)| std::cmp::Reverse(*cases));
-    std::iter::once(heading).chain(rows.iter().map(|(reason, cases)| format!("{cases:5}  {reason}"))).collect()
+    rows.sort_by_key(|(_, skipped)| std::cmp::Reverse(*skipped));
+    std::iter::once(heading).chain(rows.iter().map(|(reason, skipped)| format!("{skipped:5}  {reason}"))).collect()
 }
 
 fn unchecked_rules(cases: &[&CaseResult]) -> Vec<String> {
@@ -56,7 +56,7 @@ fn unchecked_rules(cases: &[&CaseResult]) -> Vec<String> {
     if rows.is_empty() {
         return Vec::new();
     }
-    let heading = format!("Did not check {} of the store:", count(rows.len(), "rule"));
+    let heading = format!("Did not check {} of the store:", count_with_noun(rows.len(), "rule"));
     std::iter::once(heading).chain(rows).collect()
 }
 
@@ -66,7 +66,7 @@ fn retries(cases: &[&CaseResult]) -> Vec<String> {
         let has_run = cases.iter().any(|case| case.attempts() > 0);
         return if has_run { vec!["No case was retried.".to_owned()] } else { Vec::new() };
     }
-    let heading = format!("Retried {}, which --strict would fail:", count(retried.len(), "case"));
+    let heading = format!("Retried {}, which --strict would fail:", count_with_noun(retried.len(), "case"));
     let rows = retried.iter().map(|case| format!("  {} ({} attempts)", case.name, case.attempts()));
     std::iter::once(heading).chain(rows).collect()
 }
@@ -78,11 +78,11 @@ fn newer_cases(newer: &[&CaseResult], version: u32) -> Option<String> {
     let groups = BTreeSet::from_iter(newer.iter().filter_map(|case| case.name.split("::").next()));
     Some(format!(
         "Suite version {version} left out {} ({}). To include them, pass --suite latest.",
-        count(newer.len(), "newer case"),
+        count_with_noun(newer.len(), "newer case"),
         Vec::from_iter(groups).join(", ")
     ))
 }
 
-fn count(number: usize, noun: &str) -> String {
+fn count_with_noun(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }

@@ -122,7 +122,8 @@ fn a_claim_that_outlives_its_ttl_is_retried_only_after_a_call_that_may_have_been
         Holder,
         Waiter,
     }
-    /// A copy of the request arrives after the response to a call that took `millis`.
+    /// Simulates a resent request. Logs a call that took `millis` milliseconds, and then renews the claim halfway
+    /// through its TTL, as a late second copy of the request would.
     async fn renewed_late(t: &Trial, millis: u64, role: Role) {
         let mut holder = t.contender();
         let mut idle = t.contender().with_ttl(t.ttl()).queueing();
@@ -137,7 +138,8 @@ fn a_claim_that_outlives_its_ttl_is_retried_only_after_a_call_that_may_have_been
         });
         crate::suite::failure::bail!("not expired");
     }
-    let result = |body| {
+    // Returns the number of retries, and whether the failure blames a resent request.
+    let retries_and_blames_resend = |body| {
         let suite = Suite::starting("memory", || {
             let store = MemoryBackend::new();
             Ok::<_, String>(move || store.clone())
@@ -146,9 +148,9 @@ fn a_claim_that_outlives_its_ttl_is_retried_only_after_a_call_that_may_have_been
         let outcome = suite.with_paused_time().run_case(&case(&[], body), |_| retries += 1);
         (retries, message(outcome).contains("slow enough to be resent"))
     };
-    assert_eq!(result(|t| Box::pin(renewed_late(t, 99, Role::Holder))), (0, false));
-    assert_eq!(result(|t| Box::pin(renewed_late(t, 100, Role::Holder))), (3, true));
-    assert_eq!(result(|t| Box::pin(renewed_late(t, 100, Role::Waiter))), (3, true));
+    assert_eq!(retries_and_blames_resend(|t| Box::pin(renewed_late(t, 99, Role::Holder))), (0, false));
+    assert_eq!(retries_and_blames_resend(|t| Box::pin(renewed_late(t, 100, Role::Holder))), (3, true));
+    assert_eq!(retries_and_blames_resend(|t| Box::pin(renewed_late(t, 100, Role::Waiter))), (3, true));
 }
 
 #[test]

@@ -3,23 +3,25 @@ use std::time::Duration;
 
 use lock_core::Capabilities;
 
-/// The factor for all TTLs and timeouts of a run. They are based on the shortest TTL that the backend allows.
+/// The factor by which all TTLs and timeouts of a run are multiplied. Their unscaled values are based on the shortest
+/// TTL that the backend allows.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimeScale {
-    /// 1 suits an otherwise idle machine.
+    /// The factor. A value of 1 suits an otherwise idle machine.
     pub(crate) scale: f64,
 }
 
 /// The environment variable that sets the scale.
 pub(crate) const VARIABLE: &str = "LOCK_CONFORMANCE_TIME_SCALE";
 
-/// The shortest TTL of any case. A busy machine's scheduling delays can exceed a shorter lease.
+/// The shortest TTL that any case uses. With a shorter TTL, a busy machine's scheduling delays could outlast the lease.
 const SHORT_TTL: Duration = Duration::from_millis(300);
 
-/// lock-core extends a lease within a third of its TTL, which here far exceeds a busy machine's scheduling delays.
+/// A TTL at which automatic extensions arrive in time. lock-core extends a lease within a third of its TTL, and a third
+/// of this value far exceeds a busy machine's scheduling delays.
 const STEADY_TTL: Duration = Duration::from_millis(1500);
 
-/// Outlasts a case on any machine.
+/// A TTL that outlasts a case on any machine.
 const LONG_TTL: Duration = Duration::from_secs(120);
 
 impl TimeScale {
@@ -54,7 +56,7 @@ impl TimeScale {
         LONG_TTL.mul_f64(self.scale).clamp(capabilities.ttl_min, capabilities.ttl_max)
     }
 
-    /// Scales a time limit, which a scale below 1 does not shorten.
+    /// Multiplies a time limit by the scale. A scale below 1 leaves the limit unchanged.
     pub(crate) fn limit(self, limit: Duration) -> Duration {
         limit.mul_f64(self.scale.max(1.0))
     }
@@ -66,7 +68,7 @@ impl TimeScale {
     }
 
     pub(crate) fn case_timeout(self, capabilities: &Capabilities) -> Duration {
-        // A case can start during one delay, and cause another.
+        // Allow for two lock delays: one may be in progress when the case starts, and the case may cause another.
         self.wait_limit(capabilities) * 8 + lock_delay(capabilities) * 2
     }
 
@@ -76,13 +78,15 @@ impl TimeScale {
     }
 }
 
-/// Returns how long the service grants nothing after it may have lost locks.
+/// Returns the lock delay: the period in which the service grants no locks, because it may have lost earlier grants.
 pub(crate) fn lock_delay(capabilities: &Capabilities) -> Duration {
     if capabilities.has_lock_delay { capabilities.ttl_max } else { Duration::ZERO }
 }
 
-/// Returns a TTL that the backend accepts, and that a service with whole-second TTLs does not round up. The client
-/// would not learn the rounded TTL of a queue position, or of a grant whose response is lost.
+/// Adjusts `ttl` so that the backend accepts it and the service does not have to round it up to whole seconds.
+///
+/// If the service did the rounding, the client would not always learn the actual TTL. It learns none for a queue
+/// position, or for a grant whose response is lost.
 fn round_ttl(ttl: Duration, capabilities: &Capabilities) -> Duration {
     let counts_seconds = capabilities.ttl_min >= Duration::from_secs(1);
     let ttl = if counts_seconds { Duration::from_secs(ttl.as_secs_f64().ceil() as u64) } else { ttl };

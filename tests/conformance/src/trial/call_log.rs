@@ -13,7 +13,8 @@ pub(crate) struct CallLog {
     lines: Arc<Mutex<Vec<String>>>,
 }
 
-/// Keeps a case that retries in a loop from flooding the report.
+/// How many calls a failure report includes at most. The limit keeps a case that retries in a loop from flooding the
+/// report.
 const MAX_LINES: usize = 200;
 
 impl CallLog {

@@ -3,7 +3,8 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
-/// Polls `call` each time it is woken, up to `polls` times, and then drops it. Returns its output if it completed.
+/// Polls `call` at most `polls` times, waiting for a wake-up between polls, and then drops it. Returns the output of
+/// `call`, or `None` if it had not completed by then.
 pub(crate) async fn cancel_after_polls<T>(polls: usize, call: impl Future<Output = T>) -> Option<T> {
     let mut call = pin!(call);
     let mut remaining = polls;

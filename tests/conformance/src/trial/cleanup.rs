@@ -36,14 +36,15 @@ impl Cleanup {
         lock(&self.watermarks).insert(name.clone());
     }
 
-    /// Closes the clients, then the backends. They close concurrently, so that a partitioned one delays no other.
+    /// Closes all clients, and then all backends. Within each group they close concurrently, so that one that is
+    /// partitioned from the service does not delay the others.
     pub(super) async fn close_all(&self, limit: Duration) {
         let backends = take(&mut *lock(&self.backends));
         let clients = take(&mut *lock(&self.clients));
-        let clients = clients.into_iter().map(|client| async move { client.close(limit).await });
-        clients.collect::<JoinSet<_>>().join_all().await;
-        let backends = backends.into_iter().map(|backend| async move { timeout(limit, backend.close()).await });
-        backends.collect::<JoinSet<_>>().join_all().await;
+        let closing_clients = clients.into_iter().map(|client| async move { client.close(limit).await });
+        closing_clients.collect::<JoinSet<_>>().join_all().await;
+        let closing_backends = backends.into_iter().map(|backend| async move { timeout(limit, backend.close()).await });
+        closing_backends.collect::<JoinSet<_>>().join_all().await;
     }
 
     pub(super) async fn clear_watermarks(&self, service: &Service, limit: Duration) {
@@ -62,12 +63,14 @@ impl Cleanup {
     }
 }
 
-/// Force-releases the locks under `prefix`, which killed processes and contenders that never released have left. They
-/// block no other client, but should not appear in the listing of a service that has other users.
+/// Force-releases the locks whose names start with `prefix`. Such locks are left behind by killed processes, and by
+/// contenders that never released. They block no other client, but if the service has other users, those users should
+/// not see them in a listing.
 pub(super) async fn force_release_all(service: &Service, prefix: &LockName, limit: Duration) {
     let backend = (service.open)(Duration::ZERO);
     let release = async {
-        // An abandoned waiter may become the next holder. No case has more than `MANY` waiters.
+        // After a force-release, an abandoned waiter may become the next holder, so repeat until nothing is released.
+        // `MANY` rounds are enough, since no case has more waiters than that.
         for _ in 0..MANY {
             let Ok(page) = backend.list(prefix.as_str(), None).await else { return };
             let mut has_changed = false;
@@ -80,7 +83,7 @@ pub(super) async fn force_release_all(service: &Service, prefix: &LockName, limi
             }
         }
     };
-    // A lock that cannot be force-released will expire.
+    // Ignore a timeout: a lock that was not force-released will expire anyway.
     let _ = timeout(limit, release).await;
     let _ = timeout(limit, backend.close()).await;
 }

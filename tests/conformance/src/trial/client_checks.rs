@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::suite::failure::{CallSite, Evidence, bail, fail, fail_with_error, is_expiry, too_slow};
 
-/// A response that takes longer counts as slow. This is a tenth of a client's default operation timeout.
+/// A response that takes longer than this counts as slow. The value is a tenth of a client's default operation timeout.
 pub(crate) const SLOW_RESPONSE: Duration = Duration::from_millis(500);
 
 /// Checked calls on a lock, like those that [`Contender`](crate::Contender) makes on a backend.
@@ -25,7 +25,8 @@ pub(crate) trait LockChecks {
     /// Calls `try_acquire`, and expects a refusal.
     fn is_refused(&self) -> impl Future<Output = ()> + Send;
 
-    /// Waits for the lock for `wait`, and expects a timeout. An unresponsive service causes a retry of the case.
+    /// Calls `acquire` with the wait timeout `wait`, and expects a `Timeout` error. If the service is unresponsive, the
+    /// case is retried.
     fn times_out_after(&self, wait: Duration) -> impl Future<Output = ()> + Send;
 }
 
@@ -165,7 +166,8 @@ fn loss_reason(lease: &Arc<Lease>) -> Option<LossReason> {
     }
 }
 
-/// Ends the case if the lease is lost. Only an expiry is retried, since a slow machine causes no other loss.
+/// Ends the case if the lease is no longer held. The case is retried only if the lease expired, since a slow machine
+/// cannot cause any other kind of loss.
 #[track_caller]
 pub(crate) fn ensure_held(lease: &Arc<Lease>) {
     if lease.is_held() {
@@ -184,7 +186,8 @@ async fn releases(guard: &LockGuard, at: CallSite) {
     let was_slow = || !remaining.is_zero() && start.elapsed() >= remaining.min(SLOW_RESPONSE);
     match guard.release().await {
         Ok(Release::Released) => {}
-        // A slow release may have been resent, and its second copy finds no grant.
+        // A slow machine can explain `NotHeld` in two ways. The lease may have expired. Or the release was slow enough
+        // to be resent, and its second copy found no grant.
         Ok(Release::NotHeld) if loss_reason(&guard.lease()) == Some(LossReason::Expired) || was_slow() => {
             too_slow("a lease expired before its release, or the release was slow")
         }

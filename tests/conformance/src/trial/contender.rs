@@ -16,14 +16,15 @@ use crate::suite::failure::{CallSite, Evidence, fail, too_slow};
 use crate::trial::cancellation::cancel_after_polls;
 use crate::trial::instance::Instance;
 
-/// A backend may resend a request that is this slow. If the second copy of a release finds no grant, the backend cannot
-/// always determine whether the first copy or a force-release removed it.
+/// If a release takes this long, the backend may have resent it. When the second copy finds no grant, the backend
+/// cannot always determine whether the first copy or a force-release removed the grant. It may then return `Released`
+/// for a grant that was already lost.
 const MAY_BE_RESENT: Duration = Duration::from_millis(400);
 
 /// A claim and its backend: a client of one lock, without the retries and extensions of `LockClient`.
 ///
-/// Each method that a case calls sends a request, fails the case unless the response is the one that the method's name
-/// states, and updates the claim as lock-core would.
+/// Each method that a case calls sends one request, and updates the claim as lock-core would. The method's name states
+/// the expected response, and any other response fails the case.
 #[derive(Debug)]
 pub(crate) struct Contender {
     trial: Trial,
@@ -31,9 +32,9 @@ pub(crate) struct Contender {
     backend: Instance,
     claim: Claim,
     last_grant: Option<GrantTiming>,
-    /// Whether it was granted the lock, and has not sent a release since.
+    /// Whether the contender was granted the lock, and has not sent a release since.
     is_unreleased: AtomicBool,
-    /// Whether one of its calls was slow enough for the backend to resend a request.
+    /// Whether any call of this contender was slow enough for the backend to resend a request.
     may_have_resent: AtomicBool,
 }
 
@@ -79,12 +80,12 @@ impl Contender {
         }
     }
 
-    /// Returns another claim for the same lock, on the same backend instance.
+    /// Returns another contender for the same lock, with its own claim but the same backend instance.
     pub(crate) fn sibling(&self) -> Self {
         self.sibling_for(&self.claim.name)
     }
 
-    /// Returns a claim for the lock `name`, on the same backend instance.
+    /// Returns a contender for the lock `name`, with its own claim but the same backend instance.
     pub(crate) fn sibling_for(&self, name: &LockName) -> Self {
         Self::new(&self.trial, self.trial.next_contender_label(), self.backend.clone(), name.clone())
     }
@@ -95,20 +96,20 @@ impl Contender {
         self
     }
 
-    /// Joins the service's queue when refused, if the service has one.
+    /// Makes later requests join the service's queue when they are refused, if the service has a queue.
     pub(crate) fn queueing(mut self) -> Self {
         self.claim.may_queue = true;
         self
     }
 
-    /// Requests the lock as a reader.
+    /// Makes later requests ask for the lock as a reader.
     pub(crate) fn shared(mut self) -> Self {
         self.claim.mode = Mode::Shared;
         self.label += " (reader)";
         self
     }
 
-    /// Requires a token higher than `token`, as a client that has already seen it does.
+    /// Makes later requests require a token higher than `token`. A real client does this once it has seen `token`.
     pub(crate) fn with_token_above(mut self, token: FencingToken) -> Self {
         self.claim.above = Some(token);
         self
@@ -149,7 +150,7 @@ impl Contender {
         self.request_acquire(Location::caller())
     }
 
-    /// Requests the lock, and returns an error instead of failing the case.
+    /// Requests the lock. If the request fails, returns the error instead of failing the case.
     #[track_caller]
     pub(crate) fn tries_allowing_errors(&mut self) -> impl Future<Output = Result<Attempt>> {
         let at = Location::caller();
@@ -202,7 +203,8 @@ impl Contender {
         let at = Location::caller();
         async move {
             let timed = self.send_extend(at).await;
-            // While some of its servers are down, a quorum cannot confirm that a grant has expired.
+            // If the grant has expired, the response is not always `Lost`. While some servers are down, a quorum
+            // backend cannot confirm the expiry, and returns `Unavailable` instead.
             let is_unconfirmed = timed.response.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
             let is_lost = matches!(timed.response, Ok(Extension::Lost));
             if (is_unconfirmed || is_lost) && self.may_have_expired_by(timed.received) {
@@ -264,7 +266,7 @@ impl Contender {
     }
 
     async fn expect_release(&self, at: CallSite, expected: Release, description: &str) {
-        let is_first = self.is_unreleased.load(Ordering::Relaxed);
+        let is_first_release = self.is_unreleased.load(Ordering::Relaxed);
         let timed = self.request_release(at).await;
         if timed.response == expected {
             return;
@@ -273,7 +275,7 @@ impl Contender {
             too_slow("a release completed after the grant expired");
         }
         let may_have_resent = timed.received.since(timed.sent) >= MAY_BE_RESENT;
-        if is_first && timed.response == Release::Released && may_have_resent {
+        if is_first_release && timed.response == Release::Released && may_have_resent {
             too_slow("the first release of a lost grant returned Released, and was slow enough to be resent");
         }
         self.fail(at, description, &timed.response);
@@ -284,23 +286,24 @@ impl Contender {
         self.call(at, "release", |backend: Instance, claim| async move { backend.release(&claim).await })
     }
 
-    /// Sends no request until its last grant must have expired. Without a grant, it waits for the expiry of a queue
-    /// position that was renewed just now.
+    /// Waits, without renewing the claim, until the contender's last grant must have expired. If the contender has
+    /// never had a grant, waits until a queue position that was renewed just now must have expired.
     pub(crate) async fn waits_for_expiry(&self) {
         let now = self.trial.clock().now();
         let grant = self.last_grant.unwrap_or(GrantTiming { sent: now, received: now, ttl: self.claim.ttl });
         self.trial.clock().sleep_until(self.trial.expired_by(grant.received, grant.ttl)).await;
-        // The other copy of a resent request may have arrived after the response, and renewed the claim.
+        // If the backend resent a request, one copy may have reached the service after the other copy's response, and
+        // renewed the claim.
         if self.may_have_resent.load(Ordering::Relaxed) && self.trial.stores(&self.claim).await {
             too_slow("a claim outlived its TTL after a call that was slow enough to be resent");
         }
     }
 
-    /// Returns the time until which its last grant is guaranteed to be valid.
+    /// Returns the time until which the contender's last grant is guaranteed to be valid.
     ///
     /// # Panics
     ///
-    /// Panics if it was never granted the lock.
+    /// Panics if the contender was never granted the lock.
     pub(crate) fn valid_until(&self) -> BootTime {
         let grant = self.last_grant.expect("the contender was never granted the lock");
         self.trial.valid_until(grant.sent, grant.ttl)
@@ -316,7 +319,7 @@ impl Contender {
         self.last_grant.is_some_and(|grant| self.trial.valid_until(grant.sent, grant.ttl) < time)
     }
 
-    /// Records that one of its calls got no response, or may get none.
+    /// Marks the claim as in doubt, because a call got no response or is about to be made and might get none.
     pub(crate) fn mark_in_doubt(&mut self) {
         self.claim.unsure = true;
     }

@@ -9,15 +9,17 @@ use crate::suite::failure::ensure;
 use crate::trial::timing::EARLIEST_RETRY;
 use crate::{Contender, Network, Trial};
 
-/// A scheduling delay can hide a leak or imitate one, so a link fails when it leaks in `LEAKS` of `ROUNDS` rounds.
+/// How many times a link is tested for a leak, which is traffic that passes although the link should hold it back. One
+/// round is not enough, because a scheduling delay can hide a real leak or look like one.
 const ROUNDS: usize = 8;
-const LEAKS: usize = 3;
+/// A link fails the check if it leaks in this many rounds.
+const LEAKS_TO_FAIL: usize = 3;
 
-const IGNORED: &str = "the hook given to Service::with_link ignores Network::Forgotten";
+const LINK_IGNORES_FORGOTTEN: &str = "the hook given to Service::with_link ignores Network::Forgotten";
 
 impl Trial {
-    /// Retries `inspect`, which changes nothing if it arrives late, until the service responds. Returns false on
-    /// timeout.
+    /// Retries `inspect` until the service responds, and returns `false` if the wait limit passes first. `inspect` is
+    /// used because a request that reaches the service late changes nothing.
     pub(crate) async fn reaches_service(&self, contender: &Contender) -> bool {
         let retries = async {
             while !responds(contender, self.op_timeout()).await {
@@ -27,7 +29,7 @@ impl Trial {
         timeout(self.wait_limit(), retries).await.is_ok()
     }
 
-    /// Fails the case if the link does not implement [`Network::Forgotten`], since it would then test nothing.
+    /// Fails the case if the link does not implement [`Network::Forgotten`], since the case would then test nothing.
     pub(crate) async fn check_link_implements_forgotten(&self) {
         let (probe, link) = self.contender_over_link();
         ensure!(self.reaches_service(&probe).await, "inspect got no response over a healthy link");
@@ -37,24 +39,32 @@ impl Trial {
         if !responded {
             return;
         }
-        // Either the link leaks, or the backend opened a new connection for the request. A request that is already in
-        // flight distinguishes the two.
+        // The request got through. Either the link leaks traffic on existing connections, or the backend opened a new
+        // connection for the request. To tell which, send a request while the link is silent, and switch to `Forgotten`
+        // while the request is in flight. If a response arrives before the backend could have resent the request, the
+        // link leaks.
         let mut leaks = 0;
         for _ in 0..ROUNDS {
             let start = self.clock().now();
             link.set(Network::Silent);
             let mut request = pin!(responds(&probe, EARLIEST_RETRY));
-            let early = timeout(EARLIEST_RETRY / 2, &mut request).await;
+            let while_silent = timeout(EARLIEST_RETRY / 2, &mut request).await;
             link.set(Network::Forgotten);
-            let responded = match early {
+            let responded = match while_silent {
                 Ok(responded) => responded,
-                Err(_) => request.await,
+                Err(_still_pending) => request.await,
             };
             if responded && self.clock().now().since(start) < EARLIEST_RETRY {
                 leaks += 1;
             }
-            ensure!(leaks < LEAKS, "{IGNORED}: it must hold back the traffic of existing connections");
-            ensure!(self.reaches_service(&probe).await, "{IGNORED}: it must pass the traffic of new connections");
+            ensure!(
+                leaks < LEAKS_TO_FAIL,
+                "{LINK_IGNORES_FORGOTTEN}: it must hold back the traffic of existing connections"
+            );
+            ensure!(
+                self.reaches_service(&probe).await,
+                "{LINK_IGNORES_FORGOTTEN}: it must pass the traffic of new connections"
+            );
             link.set(Network::Healthy);
         }
     }

@@ -1,4 +1,5 @@
-//! Runs the service's hooks, which bypass the backend. A case must declare each one as a [`Need`](crate::Need).
+//! Runs the service's hooks, which bypass the backend. A case must declare each hook that it uses as a
+//! [`Need`](crate::Need).
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ impl Trial {
         let name = self.name().clone();
         let eviction = tokio::spawn(async move { (service.evict.as_ref().expect(UNDECLARED_HOOK))(name).await });
         if let Err(error) = eviction.await {
-            // The hook may panic if the lease has expired first.
+            // The hook is allowed to panic if the lease expired before the hook ran. So retry the case if the attempt
+            // has lasted long enough for the lease to have expired.
             let is_retryable = self.clock().now() >= self.valid_until(self.call_log().start(), self.double_ttl());
             resume_unwind(Box::new(AttemptFailure { is_retryable, ..AttemptFailure::from(error.into_panic()) }));
         }
@@ -36,20 +38,21 @@ impl Trial {
         self.outlast_lock_delay().await;
     }
 
-    /// Returns a backend instance that reaches the service over a separate network. The caller has to close it.
+    /// Returns a backend instance that reaches the service over a dedicated link, and that link. The caller has to
+    /// close the instance.
     pub(crate) fn backend_over_link(&self) -> (Instance, Link) {
         (self.service().link.as_ref().expect(UNDECLARED_HOOK))(self.next_clock_offset())
     }
 
-    /// Returns a contender for the case's lock that reaches the service over a separate network.
+    /// Returns a contender for the case's lock, and the dedicated link over which it reaches the service.
     pub(crate) fn contender_over_link(&self) -> (Contender, Link) {
         let (backend, link) = self.backend_over_link();
         self.cleanup.add_backend(&backend);
         (Contender::new(self, self.next_contender_label(), backend, self.name().clone()), link)
     }
 
-    /// Returns a client that reaches the service over a separate network, with [`op_timeout`](Self::op_timeout). It is
-    /// closed when the case ends.
+    /// Returns a client, and the dedicated link over which it reaches the service. The client's operation timeout is
+    /// [`op_timeout`](Self::op_timeout). The client is closed when the case ends.
     pub(crate) fn client_over_link(&self) -> (LockClient, Link) {
         let (backend, link) = self.backend_over_link();
         let client = self.builder(backend).op_timeout(self.op_timeout()).build();

@@ -47,22 +47,25 @@ impl Instance {
         result
     }
 
-    /// Records a cancelled call. Cancellation may break the connection, which only the next call detects.
+    /// Records a cancelled call. Cancelling a call may break the connection, and the backend detects that only in its
+    /// next call.
     pub(crate) fn record_cancellation(&self) {
         self.cancellations.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Returns whether an earlier cancellation can explain an `Unavailable` error. Each one explains only one.
+    /// Uses up one recorded cancellation, and returns `false` if none is left. Each cancellation excuses a single
+    /// `Unavailable` error.
     #[allow(deprecated, reason = "`try_update` requires Rust 1.95")]
     pub(crate) fn take_cancellation(&self) -> bool {
         self.cancellations.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1)).is_ok()
     }
 
-    /// Completes when the next acquire request gets a response. Only then does the service know the claim.
+    /// Completes when the next acquire request gets a response. Only then is it certain that the service has seen the
+    /// claim.
     pub(crate) fn next_acquire_response(&self) -> impl Future<Output = ()> + use<> {
         let mut acquire_responses = self.acquire_responses.subscribe();
         async move {
-            // The sender lives as long as the instance.
+            // Ignore the error for a dropped sender, since the sender lives as long as the instance.
             let _ = acquire_responses.changed().await;
         }
     }

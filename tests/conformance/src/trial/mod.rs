@@ -37,7 +37,8 @@ use crate::trial::client_checks::LockChecks;
 use crate::trial::instance::Instance;
 use crate::{Service, TimeScale};
 
-/// The clock skew between simulated hosts. A few seconds are common, and a backend may refuse a client with much more.
+/// The clock skew between simulated hosts. A skew of a few seconds is common in practice. A backend may refuse a client
+/// whose skew is much larger.
 const CLOCK_SKEW: Duration = Duration::from_secs(4);
 
 /// One attempt at a case. It opens the case's backends, names its locks, and provides its TTLs and timeouts.
@@ -62,7 +63,8 @@ pub(crate) struct Trial {
 }
 
 impl Trial {
-    /// Must be called within the case's runtime, whose time may be paused.
+    /// Starts an attempt. This must be called within the case's runtime, because the attempt uses that runtime's clock
+    /// if time is paused.
     pub(crate) fn new(service: Arc<Service>, time_scale: TimeScale, paused_time: bool, version: u32) -> Self {
         let clock = if paused_time { Clock::tokio() } else { Clock::system() };
         let capabilities = (service.open)(Duration::ZERO).capabilities();
@@ -124,8 +126,8 @@ impl Trial {
         (self.service.open)(self.next_clock_offset())
     }
 
-    /// Returns how far the next instance's clocks are ahead of the suite's. The skew exposes a backend that expires
-    /// locks by a client's clock without declaring that in its capabilities.
+    /// Returns how far the next instance's clocks are ahead of the suite's clock. If a backend expires locks by a
+    /// client's clock, but does not declare that in its capabilities, this skew exposes it.
     pub(crate) fn next_clock_offset(&self) -> Duration {
         let number = self.instances.fetch_add(1, Ordering::Relaxed) % 3;
         let is_skewed =
@@ -149,7 +151,7 @@ impl Trial {
         self.builder(self.open_unmanaged()).build()
     }
 
-    /// Returns a new clock, which can jump without affecting the case's.
+    /// Returns a new clock, which can jump without affecting the case's own clock.
     pub(crate) fn new_clock(&self) -> Clock {
         if self.paused_time { Clock::tokio() } else { Clock::system() }
     }
@@ -170,8 +172,9 @@ impl Trial {
         self.lock_of(&self.client())
     }
 
-    /// Like [`lock`](Self::lock) for a lock that is held, from a client that has already connected. Connecting can take
-    /// longer than a short wait, which then ends in `Unavailable`.
+    /// Like [`lock`](Self::lock), for use while another client holds the lock. It makes one refused attempt, so that
+    /// the new client is already connected. Otherwise, connecting could take longer than a short wait timeout, and the
+    /// wait would end in `Unavailable` instead of `Timeout`.
     pub(crate) async fn contended_lock(&self) -> Lock {
         let lock = self.lock();
         lock.is_refused().await;
@@ -183,7 +186,8 @@ impl Trial {
         client.lock(self.name().as_str()).ttl(self.long_ttl()).wait(self.wait_limit())
     }
 
-    /// Waits until a service with a lock delay grants locks, which it does not on first use or after a restart.
+    /// Waits for the end of the service's lock delay, if it has one. Such a service grants no locks for a while when it
+    /// is first used, and again after a restart.
     pub(crate) async fn outlast_lock_delay(&self) {
         if self.capabilities.has_lock_delay {
             let lock = self.client().lock(self.name_with("/delay").as_str());
@@ -207,7 +211,7 @@ impl Trial {
         }
     }
 
-    /// Fails the case unless `call` returns `within` this time, plus a margin for a busy machine.
+    /// Awaits `call`, and fails the case if it takes longer than `within` plus a margin for a busy machine.
     #[track_caller]
     pub(crate) fn returns_within<T>(
         &self,
@@ -253,8 +257,10 @@ impl Trial {
         }
     }
 
-    /// Starts `work` on a dedicated thread, so that it runs in parallel with other work. Paused time would not advance
-    /// until that thread is done, so with paused time it is a task.
+    /// Starts `work` on a dedicated thread, so that it runs in parallel with other work.
+    ///
+    /// If time is paused, `work` runs as a task instead, because the paused clock would not advance until the thread
+    /// had finished.
     pub(crate) fn spawn_parallel<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -263,17 +269,18 @@ impl Trial {
         if self.paused_time { runtime.spawn(work) } else { spawn_blocking(move || runtime.block_on(work)) }
     }
 
-    /// Waits for all `tasks`, and propagates the first failure. One that is not retryable takes precedence.
+    /// Waits for all `tasks` and returns their values. If tasks fail, propagates one of the failures, and prefers a
+    /// failure that is not retryable.
     pub(crate) async fn join_all<T>(&self, tasks: impl IntoIterator<Item = JoinHandle<T>>) -> Vec<T> {
-        // A lazy iterator would start the tasks one at a time.
-        let mut tasks = Vec::from_iter(tasks).into_iter();
+        // Collect first. A lazy iterator would spawn each task only after the previous one had finished.
+        let mut remaining = Vec::from_iter(tasks).into_iter();
         let mut values = Vec::new();
-        while let Some(task) = tasks.next() {
+        while let Some(task) = remaining.next() {
             match task.await {
                 Ok(value) => values.push(value),
                 Err(error) => {
                     let first = AttemptFailure::from(error.into_panic());
-                    let failure = self.prefer_non_retryable(first, tasks).await;
+                    let failure = self.prefer_non_retryable(first, remaining).await;
                     std::panic::resume_unwind(Box::new(failure));
                 }
             }
@@ -281,13 +288,14 @@ impl Trial {
         values
     }
 
-    /// Replaces a retryable `failure` with the failures of the `remaining` tasks, until one is not retryable.
+    /// Returns the first failure that is not retryable, looking at `failure` and then at the `remaining` tasks. If all
+    /// failures are retryable, returns the last of them.
     async fn prefer_non_retryable<T>(
         &self,
         mut failure: AttemptFailure,
         remaining: impl Iterator<Item = JoinHandle<T>>,
     ) -> AttemptFailure {
-        // The remaining tasks may be waiting for the one that failed.
+        // Limit the wait: the remaining tasks may never finish if they are waiting for the task that failed.
         let deadline = Instant::now() + self.steady_ttl();
         for task in remaining {
             if !failure.is_retryable {
@@ -301,7 +309,8 @@ impl Trial {
         failure
     }
 
-    /// Returns whether the service reports `claim` as a holder or a waiter. A failed request reports none.
+    /// Returns whether the service reports `claim` as a holder or a waiter. A request that fails is treated as an empty
+    /// list.
     pub(crate) async fn stores(&self, claim: &Claim) -> bool {
         let backend = self.observer_backend();
         let both = async { [backend.holders(&claim.name).await, backend.queued_claims(&claim.name).await] };
@@ -314,7 +323,8 @@ impl Trial {
         self.observer.get_or_init(|| self.open()).clone()
     }
 
-    /// Closes the case's clients and backends, and removes its locks and watermarks. The outcome is already decided.
+    /// Closes the case's clients and backends, and removes its locks and watermarks. This runs after the outcome of the
+    /// attempt is decided, and does not affect it.
     pub(crate) async fn end(&self) {
         self.cleanup.close_all(self.wait_limit()).await;
         if self.capabilities.can_list && self.capabilities.can_force_release {

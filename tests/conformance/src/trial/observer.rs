@@ -25,7 +25,7 @@ impl Trial {
         }
     }
 
-    /// Force-releases the case's lock. If `only` is set, the holder must have that token.
+    /// Force-releases the case's lock. If `only` is set, the lock is released only if its holder has that token.
     #[track_caller]
     pub(crate) fn force_releases(&self, only: Option<FencingToken>) -> impl Future<Output = Release> {
         let at = Location::caller();

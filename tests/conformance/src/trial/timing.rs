@@ -21,7 +21,8 @@ impl Trial {
         self.time_scale.long_ttl(&self.capabilities)
     }
 
-    /// Returns a TTL that is extended in time even on a busy machine, but can still expire during the case.
+    /// Returns a TTL that is long enough for extensions to arrive in time even on a busy machine, and short enough for
+    /// a lease to expire during the case.
     pub(crate) fn steady_ttl(&self) -> Duration {
         self.time_scale.steady_ttl(&self.capabilities)
     }
@@ -31,7 +32,8 @@ impl Trial {
         (self.steady_ttl() * 2).min(self.capabilities.ttl_max)
     }
 
-    /// Returns the timeout for an event that must occur. It is generous for a busy machine, and delays only a failure.
+    /// Returns the timeout for an event that must occur. The timeout is generous, to allow for a busy machine. That
+    /// slows down only failing cases, since a passing case never waits it out.
     pub(crate) fn wait_limit(&self) -> Duration {
         self.time_scale.wait_limit(&self.capabilities)
     }
@@ -46,15 +48,16 @@ impl Trial {
         self.steady_ttl()
     }
 
-    /// Returns `count`, capped at [`MANY`] in real time to limit the load on a real service.
+    /// Returns `count` unchanged if time is paused. In real time, caps it at [`MANY`] to limit the load on a real
+    /// service.
     pub(crate) fn capped_count(&self, count: usize) -> usize {
         if self.paused_time { count } else { count.min(MANY) }
     }
 
     /// Returns the time until which a grant is guaranteed to be valid, if its request was sent at `sent`.
     ///
-    /// The contract measures a TTL on the service's clock. Clock rates may differ by 0.2 %, and a service may count in
-    /// whole milliseconds. lock-core uses the same margin.
+    /// The contract measures a TTL on the service's clock, so this subtracts a safety margin. The two clocks' rates may
+    /// differ by 0.2 %, and a service may count in whole milliseconds. lock-core uses the same margin.
     pub(crate) fn valid_until(&self, sent: BootTime, ttl: Duration) -> BootTime {
         sent + ttl.saturating_sub(ttl / 500 + Duration::from_millis(2))
     }

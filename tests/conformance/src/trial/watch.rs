@@ -10,11 +10,12 @@ use crate::Contender;
 use crate::suite::failure::{CallSite, Evidence, ensure, fail};
 use crate::trial::instance::Instance;
 
-/// As in the core, so that a watch that keeps returning does not cause a storm of requests.
+/// The delay between a notification that led nowhere and the next watch. lock-core has such a delay too. Without it, a
+/// watch that keeps returning immediately would cause a storm of requests.
 const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a watch has to last without an event. Redis forgets a waiter that sends no request for 6 s, so it does not
-/// follow the time scale.
+/// How long a watch has to stay pending while nothing happens. This duration is not multiplied by the time scale,
+/// because Redis forgets a waiter that sends no request for 6 s.
 pub(crate) const IDLE_TIME: Duration = Duration::from_secs(3);
 
 impl Contender {
@@ -54,7 +55,7 @@ impl Contender {
         }
     }
 
-    /// Watches for its turn, for at most `time`. Returns whether it was notified.
+    /// Watches for this contender's turn, for at most `time`. Returns whether the contender was notified.
     pub(crate) async fn watches_for(&self, time: Duration) -> bool {
         let start = self.trial().clock().now();
         let notified = timeout(time, self.backend().watch(&self.claim(), Watching::Turn)).await.is_ok();
@@ -63,7 +64,8 @@ impl Contender {
         notified
     }
 
-    /// Expects a watch that stays pending for [`IDLE_TIME`], and then reports `event`. Earlier ones may return early.
+    /// Checks that an idle watch still notifies. Starts watches until one stays pending for [`IDLE_TIME`], then runs
+    /// `event` and expects that watch to return. The watches before that one are allowed to return early.
     pub(crate) async fn is_notified_after_idling(&mut self, what: Watching, event: impl Future<Output = ()>) {
         let at = Location::caller();
         let t = self.trial().clone();
@@ -74,7 +76,7 @@ impl Contender {
             let start = t.clock().now();
             let mut watch = pin!(backend.watch(&claim, what));
             if timeout(IDLE_TIME, &mut watch).await.is_err() {
-                // The watch is polled during the event, since it may hold a connection.
+                // Keep polling the watch while `event` runs, since the watch may hold a connection.
                 tokio::join!(self.wait_for_notification(at, what, watch), event);
                 return;
             }
@@ -97,7 +99,10 @@ impl Contender {
         self.wait_for_notification(at, what, pin!(backend.watch(&claim, what))).await;
     }
 
-    /// A timeout alone does not show that a notification was missed, so this then checks the lock's state.
+    /// Waits for `watch` to return, and fails the case if it does not.
+    ///
+    /// A timeout alone does not prove that the backend missed a notification. After a timeout, this method therefore
+    /// checks the lock's state to find out whether the watched event has occurred.
     async fn wait_for_notification(&mut self, at: CallSite, what: Watching, mut watch: Pin<&mut impl Future>) {
         let call = call_name(what);
         let limit = self.trial().wait_limit();
@@ -108,7 +113,7 @@ impl Contender {
             return;
         }
         self.log_call(start, call, &format_args!("(no response)"), clock.now().since(start));
-        // The event may have occurred only just now, so the watch gets the same time again to report it.
+        // The event may have occurred only just now, so give the watch another full wait limit to report it.
         let has_occurred = self.event_has_occurred(at, what).await;
         if has_occurred && timeout(limit, &mut watch).await.is_ok() {
             return;
@@ -122,12 +127,14 @@ impl Contender {
         }
         let retry = self.request_acquire(at).await.response;
         if matches!(retry, Attempt::Granted(_)) {
-            let free = format!("the lock was free {limit:.0?} ago");
-            fail(at, Evidence::Answer, format!("{message}, although {free} and a retry returned {retry:?}"));
+            let explained =
+                format!("{message}, although the lock was free {limit:.0?} ago and a retry returned {retry:?}");
+            fail(at, Evidence::Answer, explained);
         }
         fail(at, Evidence::Silence, message)
     }
 
+    /// Returns whether the watched event has occurred: the grant is lost (`Grant`), or the lock is free (`Turn`).
     async fn event_has_occurred(&mut self, at: CallSite, what: Watching) -> bool {
         if what == Watching::Grant {
             return self.request_extend(at).await.response == Extension::Lost;

@@ -10,7 +10,7 @@ use crate::trial::instance::Instance;
 pub(crate) const PERIOD: Duration = Duration::from_secs(3600);
 
 impl Trial {
-    /// Registers the watermark `name` for deletion when the case ends, since it would never expire.
+    /// Registers the watermark `name` to be deleted when the case ends, since a watermark never expires.
     pub(crate) fn uses_watermark(&self, name: &LockName) {
         self.cleanup.add_watermark(name);
     }
@@ -27,7 +27,7 @@ impl Trial {
         self.retry_while_unavailable(move || backend.raise_watermark(name, to))
     }
 
-    /// Returns the Unix time at which a period starts that is still ahead of every clock in the case.
+    /// Returns the start of a future period, as a Unix time. That time is ahead of every clock in the case.
     pub(crate) fn future_period(&self) -> Duration {
         let current_period = self.clock.unix_time().as_secs() / PERIOD.as_secs();
         Duration::from_secs((current_period + 2) * PERIOD.as_secs())

@@ -105,11 +105,12 @@ fn a_dead_process_holds_no_lock() {
 #[test]
 fn a_grant_that_only_a_probe_observes_can_be_premature() {
     let held = [op(1, 0, &[(10, granted(1, 1000)), (100, What::Releases)])];
-    // Probes of the holder's own token, and of the next token exactly at the start and the end of the hold.
+    // The first probe sees the holder's own token. The other two see the next token, but touch the start or the end of
+    // the hold, so they do not lie strictly within it.
     let valid = [probe(20, 30, 1), probe(10, 30, 2), probe(90, 100, 2)];
     assert_eq!(violated_with(&held, valid), []);
     assert_eq!(violated_with(&held, [probe(11, 99, 2)]), [Oracle::PrematureGrant]);
-    // A probe that outlasts the hold does not hide a later one.
+    // The first probe ends after the hold, so it proves nothing. The second probe must still be reported.
     assert_eq!(violated_with(&held, [probe(11, 200, 2), probe(12, 20, 2)]), [Oracle::PrematureGrant]);
     let late = [op(1, 0, &[(120, granted(1, 100))])];
     assert_eq!(violated_with(&late, [probe(105, 110, 2)]), []);
@@ -128,7 +129,7 @@ fn a_holder_that_continues_after_its_loss_is_found() {
         op(1, 0, &[(10, granted(1, 1000)), (500, What::Lost), (then, What::Extended { until: at(until) })])
     };
     assert_eq!(violated(&[lost(600, 501)]), [Oracle::ClaimAfterLoss]);
-    // An extension is allowed if it is recorded by the time of the loss, or if its deadline is no later than that.
+    // An extension is allowed if it is recorded no later than the loss, or if its deadline is no later than the loss.
     assert_eq!(violated(&[lost(499, 2000)]), []);
     assert_eq!(violated(&[lost(500, 2000)]), []);
     assert_eq!(violated(&[lost(600, 500)]), []);
@@ -153,7 +154,8 @@ fn two_tokens_for_one_acquisition_are_found() {
 #[test]
 fn a_duplicate_token_is_found() {
     let first = op(1, 0, &[(10, granted(7, 1000)), (20, What::Releases)]);
-    // It sent its request before the first client received its grant, so their order is unknown.
+    // The second client sent its request before the first client received its grant. The order of the two grants is
+    // therefore unknown, and `TokenOrder` is not violated.
     let second = op(2, 5, &[(30, granted(7, 1000))]);
     assert_eq!(violated(&[first, second]), [Oracle::TokenTwice]);
 }
@@ -210,7 +212,8 @@ fn readers_overlap_with_each_other_and_never_with_a_writer() {
     assert_eq!(violated(&[long(), short(), op(3, 0, &[(100, granted(3, 200))])]), []);
     assert_eq!(violated(&[long(), short(), op(3, 0, &[(50, granted(3, 200))])]), both);
     assert_eq!(violated(&[op(3, 0, &[(15, granted(1, 25))]), short()]), both);
-    // A longer reader does not hide the writer from a later reader.
+    // The writer overlaps both readers. Its overlap with the later reader must be found too, although the earlier
+    // reader's hold ends last.
     assert_eq!(violated(&[long(), op(3, 0, &[(15, granted(3, 25))]), short()]), [both, both].concat());
 }
 

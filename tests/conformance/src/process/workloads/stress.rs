@@ -13,15 +13,15 @@ use crate::history::What;
 use crate::history::recorder::{Acquisition, Recorder};
 use crate::trial::client_checks::ResultChecks;
 
-/// Many tasks that contend for a few locks. They hold locks briefly, cancel acquisitions, release early, late or by
-/// dropping the guard, extend leases, let leases expire, and leak guards.
+/// Many tasks that contend for a few locks. The tasks hold locks briefly, cancel acquisitions, extend leases, let
+/// leases expire, and leak guards. They release early or late, either explicitly or by dropping the guard.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct StressWorkload {
     pub(crate) seed: Seed,
     /// The number of the first task. Numbers are unique within a run, so each task has its own random sequence.
     pub(crate) first_task: usize,
     pub(crate) tasks: usize,
-    /// How often each task requests a lock. `None` means until the workload is ended.
+    /// How many times each task requests a lock. If this is `None`, the tasks continue until the workload is ended.
     pub(crate) rounds: Option<usize>,
     pub(crate) names: Vec<LockName>,
     /// The TTL of the locks that are extended.
@@ -31,15 +31,17 @@ pub(crate) struct StressWorkload {
     /// Most locks are held for no longer than this.
     pub(crate) hold: Duration,
     pub(crate) wait: Duration,
-    /// Whether two of three acquisitions are shared.
+    /// Whether the tasks also acquire as readers. If so, two out of three acquisitions are shared, on average.
     pub(crate) has_readers: bool,
 }
 
-/// A task lets a lease expire or leaks a guard at most once, within this many rounds.
+/// Some tasks have one special round, in which they let a lease expire or leak a guard. That round is chosen at random
+/// among the task's first `EARLY_ROUNDS` rounds.
 const EARLY_ROUNDS: usize = 8;
 
 impl StressWorkload {
-    /// Runs the tasks on `clients` until they finish their rounds or `should_end` is set. Returns their failures.
+    /// Runs the tasks on `clients` until the tasks finish their rounds or `should_end` is set. Returns the failures of
+    /// the tasks.
     pub(crate) async fn run(
         &self,
         clients: &[LockClient],
@@ -56,6 +58,7 @@ impl StressWorkload {
             tokio::spawn(task.run(number, should_end.clone()))
         });
         let mut failures = Vec::new();
+        // Collecting spawns all tasks before the first one is awaited.
         for task in tasks.collect::<Vec<_>>() {
             if let Err(failure) = task.await {
                 failures.push(failure);
@@ -74,8 +77,8 @@ struct StressTask {
 
 impl StressTask {
     async fn run(mut self, number: usize, should_end: watch::Receiver<bool>) {
-        let expires = number.is_multiple_of(16);
-        let leaks = number % 16 == 8;
+        let lets_lease_expire = number.is_multiple_of(16);
+        let leaks_guard = number % 16 == 8;
         let special_round = self.rng.usize(0..EARLY_ROUNDS);
         for round in 0..self.workload.rounds.unwrap_or(usize::MAX) {
             if *should_end.borrow() {
@@ -89,11 +92,11 @@ impl StressTask {
             } else {
                 (lock, self.recorder.asks(&name))
             };
-            if round == special_round && expires {
+            if round == special_round && lets_lease_expire {
                 self.let_expire(&acquisition, lock).await;
                 continue;
             }
-            if round == special_round && leaks {
+            if round == special_round && leaks_guard {
                 self.leak_guard(&acquisition, lock).await;
                 continue;
             }
@@ -141,20 +144,20 @@ impl StressTask {
         if extends {
             match guard.extend(guard.ttl()).await {
                 Ok(()) => acquisition.record(What::Extended { until: guard.lease().deadline() }),
-                // On a busy machine, the lock may be lost by now. The history records that.
+                // On a busy machine, the lock may be lost by now, so record the error instead of failing the case.
                 Err(error) => acquisition.record(What::Failed(error.kind())),
             }
         }
-        // The client may have extended the lease in the meantime.
+        // The client may have extended the lease automatically in the meantime, so record the current deadline.
         acquisition.record(What::Extended { until: guard.lease().deadline() });
         acquisition.record(What::Releases);
-        // Otherwise, dropping the guard releases the lock.
+        // If the task does not release explicitly, dropping the guard releases the lock.
         let releases_explicitly = self.rng.bool();
         if releases_explicitly {
             match guard.release().await {
                 Ok(Release::Released) => acquisition.record(What::Released),
                 Err(error) if error.kind() == ErrorKind::Unavailable => {}
-                // After a loss, there is nothing to release.
+                // Accept `NotHeld`, since there is nothing to release after a loss. Any other error fails the case.
                 result => {
                     result.succeeds();
                 }
@@ -185,7 +188,8 @@ impl StressTask {
             Ok(None) => {}
             Err(error) => {
                 acquisition.record(What::Failed(error.kind()));
-                // On a busy machine, a response can arrive too late, or a lease expire before the guard is returned.
+                // These errors do not fail the case. On a busy machine, a response can arrive too late, and a lease can
+                // expire before the guard is returned.
                 if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Lost) {
                     return None;
                 }

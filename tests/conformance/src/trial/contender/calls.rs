@@ -33,7 +33,8 @@ impl Contender {
             Ok(response) => Timed { response, sent: timed.sent, received: timed.received },
             Err(error) => {
                 let message = format!("{self} expected {operation} to succeed, got error {:?}: {error}", error.kind());
-                // A slow machine does not explain an immediate error. After the TTL, a grant may have expired.
+                // A slow machine does not explain a quick error, so such an error fails the case without a retry. A
+                // call is not quick if it took as long as the TTL, because a grant may have expired in that time.
                 if timed.received.since(timed.sent) < SLOW_RESPONSE.min(self.claim.ttl) {
                     fail(at, Evidence::Answer, message);
                 }
@@ -68,10 +69,13 @@ impl Contender {
                 Ok(response) => self.log_call(sent, operation, response, elapsed),
                 Err(error) => {
                     self.log_call(sent, operation, &format_args!("{:?}: {error}", error.kind()), elapsed);
-                    // An earlier cancellation may have broken the connection, so each one allows one retry.
-                    if error.kind() == ErrorKind::Unavailable && self.backend.take_cancellation() {
-                        claim.unsure = true;
-                        continue;
+                    // An earlier cancelled call may have broken the connection, so each cancellation allows one retry.
+                    if error.kind() == ErrorKind::Unavailable {
+                        let may_retry = self.backend.take_cancellation();
+                        if may_retry {
+                            claim.unsure = true;
+                            continue;
+                        }
                     }
                 }
             }
