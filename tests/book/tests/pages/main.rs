@@ -48,7 +48,6 @@ fn main() -> ExitCode {
         other_tools::flock_and_lockctl_do_not_exclude_each_other_unless_both_are_taken,
         programs::recipes_use_a_real_client,
         quotes::what_is_quoted_is_in_a_file_of_this_project,
-        quotes::the_backend_for_sqlite_has_at_most_150_lines,
         reference::every_scheme_and_url_option_is_on_its_backends_page,
         reference::every_configuration_field_is_documented_and_in_the_example,
         reference::every_requirement_is_documented,

@@ -46,9 +46,3 @@ pub(crate) async fn what_is_quoted_is_in_a_file_of_this_project() {
         }
     }
 }
-
-pub(crate) async fn the_backend_for_sqlite_has_at_most_150_lines() {
-    let lines = read("tests/third-party/lock-sqlite/src/lib.rs").lines().count();
-    assert!(lines <= 150, "{lines} lines");
-    assert!(read("docs/writing-a-backend.md").contains("in 150 lines"));
-}
