@@ -9,29 +9,30 @@ use tokio::time::Instant;
 use crate::error::{is_rejection, is_tls_failure};
 use crate::timeouts::SharedTimeouts;
 
-/// How long failures count as a rotation in progress.
+/// How long authentication failures are attributed to a rotation of the credentials, and are therefore retryable.
 const ROTATION_GRACE: Duration = Duration::from_secs(30);
 
-/// The time between logins with credentials that were rejected. Each can cost the server a password hash, and count
-/// toward a lockout. The limit leaves a holder several attempts within the default TTL.
+/// The backoff between logins with credentials that the server has rejected. Each such login can cost the server a
+/// password hash, and can count toward an account lockout. The maximum is short enough for a holder to make several
+/// attempts within the default TTL.
 const LOGIN_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(4));
 
 /// The credentials for one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Login {
-    /// The user, which is masked because it may be a misplaced password.
+    /// The user name. It is masked because it may be a password that was put in the wrong place.
     pub user: Option<Secret>,
     /// The password or token.
     pub password: Secret,
-    /// A probable cause to report if the server rejects them.
+    /// A probable cause to report if the server rejects these credentials.
     pub hint: Option<&'static str>,
 }
 
 /// Supplies the credentials for the connections of one backend.
 ///
-/// During a rotation, the password file or provider and the server are not updated at the same time. If the source
-/// changes first, the client falls back to the last accepted credentials. If the server changes first, a client that
-/// has authenticated before keeps retrying for up to 30 s.
+/// During a rotation, the source of the credentials (a password file or a provider) and the server are not updated at
+/// the same time. If the source changes first, the client falls back to the last accepted credentials. If the server
+/// changes first, a client that has authenticated before keeps retrying for up to 30 s.
 #[derive(Debug)]
 pub struct Authenticator {
     user: Option<Secret>,
@@ -43,7 +44,7 @@ pub struct Authenticator {
 /// The last attempt, if the server has rejected it.
 #[derive(Debug)]
 struct Rejection {
-    /// The credentials of the source at that time, if it had any.
+    /// The credentials that the source supplied for that attempt, or `None` if the source failed.
     current: Option<Login>,
     error: Error,
     retry_at: Instant,
@@ -63,15 +64,16 @@ impl Authenticator {
         Self { user, password, state: Arc::default(), rejection: Mutex::default() }
     }
 
-    /// Returns an authenticator that shares the accepted credentials, for a server that may have other users.
+    /// Returns an authenticator for another server. It shares the last accepted credentials with this one. It does not
+    /// share rejections, because the other server may have different users.
     #[must_use]
     pub fn for_other_server(&self) -> Self {
         Self { state: Arc::clone(&self.state), ..Self::new(self.user.clone(), self.password.clone()) }
     }
 
-    /// Calls `connect` with the current credentials, or `None` if no password is configured. If it returns `Denied`,
-    /// calls it again with the last accepted ones. After a rejection, later calls repeat the error until a backoff has
-    /// elapsed or the credentials have changed.
+    /// Calls `connect` with the current credentials, or with `None` if no password is configured. If `connect` returns
+    /// `Denied`, calls it again with the last accepted credentials. After a rejection, later calls return the same
+    /// error without connecting, until a backoff has elapsed or the credentials have changed.
     ///
     /// # Errors
     ///
@@ -86,11 +88,12 @@ impl Authenticator {
         let mut first_error = fetched.as_ref().err().cloned();
         let current = fetched.ok();
         if let Some(error) = self.recent_rejection(current.as_ref()) {
-            return Err(self.during_rotation(error));
+            return Err(self.retryable_during_rotation(error));
         }
 
         let previous = self.accepted().filter(|previous| current.as_ref() != Some(previous));
         let has_login = current.is_some() || previous.is_some();
+        // Try the current credentials, and then the previous ones. Either may be missing.
         for login in [current.clone(), previous].into_iter().flatten() {
             match connect(Some(login.clone())).await {
                 Ok(connection) => {
@@ -109,14 +112,15 @@ impl Authenticator {
         if has_login {
             self.record_rejection(current, error.clone());
         }
-        Err(self.during_rotation(error))
+        Err(self.retryable_during_rotation(error))
     }
 
+    /// Returns the error of the last rejection, if the credentials are unchanged and the backoff has not elapsed.
     fn recent_rejection(&self, current: Option<&Login>) -> Option<Error> {
         let rejection = lock(&self.rejection);
         let rejection = rejection.as_ref()?;
         let is_recent = rejection.current.as_ref() == current && Instant::now() < rejection.retry_at;
-        is_recent.then(|| rejection.error.clone())
+        if is_recent { Some(rejection.error.clone()) } else { None }
     }
 
     fn record_rejection(&self, current: Option<Login>, error: Error) {
@@ -127,7 +131,7 @@ impl Authenticator {
     }
 
     /// Makes an error retryable while a rotation may be in progress.
-    fn during_rotation(&self, error: Error) -> Error {
+    fn retryable_during_rotation(&self, error: Error) -> Error {
         let mut state = lock(&self.state);
         let may_rotate = state.accepted.is_some() && !matches!(self.password, Some(Password::Given(_)));
         if !may_rotate {
@@ -145,8 +149,8 @@ impl Authenticator {
         lock(&self.state).accepted.clone()
     }
 
-    /// Prepares the error of an attempt to connect with `login`: masks the password, and adds the hint. Without a
-    /// password it masks the user, which may be a misplaced one.
+    /// Makes the error of an attempt to connect fit for display: masks the password of `login`, and adds its hint. If
+    /// there is no login, masks the user name instead, because that may be a password that was put in the wrong place.
     pub fn explain(&self, error: Error, login: Option<&Login>) -> Error {
         if is_tls_failure(&error) {
             return error;
@@ -157,7 +161,8 @@ impl Authenticator {
                 None => error,
             };
         };
-        // The URL shows the user. If the password is the same, a mask in the user's place would reveal that.
+        // A password that equals the user name is not masked. The user name is visible in the URL, so a mask where the
+        // message names the user would reveal that the two are equal.
         if login.user.as_ref() == Some(&login.password) {
             return error.with_rejection_hint(login.hint);
         }
@@ -178,11 +183,11 @@ impl Authenticator {
 }
 
 impl Login {
-    /// Returns the user, for a service that has no default one.
+    /// Returns the user name, for a service that has no default user.
     ///
     /// # Errors
     ///
-    /// `InvalidConfig` if there is none.
+    /// `InvalidConfig` if the login has no user name.
     pub fn required_user(&self) -> Result<&str> {
         let message = "missing user: expected one in the URL or from the credentials provider";
         self.user.as_ref().map(Secret::expose).ok_or_else(|| Error::new(ErrorKind::InvalidConfig, message))

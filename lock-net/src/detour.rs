@@ -18,8 +18,10 @@ pub struct Detour(Option<Arc<RelayFor>>);
 type RelayFor = dyn Fn(SocketAddr) -> SocketAddr + Send + Sync + RefUnwindSafe;
 
 impl Detour {
-    /// Calls `create`, whose backend then connects to `relay_for(server)` instead of each server. Also returns whether
-    /// the backend has adopted the detour, which only one that connects through this crate does.
+    /// Creates a backend by calling `create`. That backend connects to `relay_for(server)` instead of to each server.
+    ///
+    /// Returns the backend, and whether it has adopted the detour. Only a backend that connects through this crate
+    /// adopts it.
     pub fn apply<B>(
         relay_for: impl Fn(SocketAddr) -> SocketAddr + Send + Sync + RefUnwindSafe + 'static,
         create: impl FnOnce() -> B,

@@ -3,7 +3,7 @@ use std::io;
 
 use lock_core::{Error, ErrorKind};
 
-/// The cause of a handshake that the certificate's key has not signed.
+/// The error for a handshake that was not signed with the key of the server's certificate.
 #[cfg(feature = "_tls")]
 pub(crate) const WRONG_KEY: rustls::CertificateError = rustls::CertificateError::ApplicationVerificationFailure;
 
@@ -67,7 +67,7 @@ pub fn tls_fault(error: &Error) -> Option<TlsFault> {
 
     match source(error)? {
         InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => Some(TlsFault::Name),
-        // This fails even without verification.
+        // A wrong key fails the handshake even if verification is turned off, so it is not a matter of trust.
         InvalidCertificate(defect) if *defect == WRONG_KEY => Some(TlsFault::Protocol),
         InvalidCertificate(_) => Some(TlsFault::Trust),
         AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion) | PeerIncompatible(_) => {
@@ -83,7 +83,7 @@ pub fn tls_fault(_error: &Error) -> Option<TlsFault> {
     None
 }
 
-/// Returns whether the server has not proved that it has its certificate's key.
+/// Returns whether the handshake failed because the server did not prove that it has its certificate's private key.
 #[cfg(feature = "_tls")]
 pub fn is_bad_signature(error: &Error) -> bool {
     source(error) == Some(&rustls::Error::InvalidCertificate(WRONG_KEY))

@@ -1,4 +1,4 @@
-//! Finds an address of a host that works.
+//! Finds a working address among the addresses of a host.
 use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -14,15 +14,17 @@ use crate::race::first_success;
 use crate::resolver::Resolver;
 use crate::timeouts::Deadline;
 
-/// How often new attempts start while the first ones are pending. Those may be stuck on a path that has since
-/// recovered, or on an address that DNS has since replaced.
+/// How often new attempts start while the first attempts are still pending. The first attempts may be stuck on a
+/// network path that has since recovered, or on an address that DNS has since replaced.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The outcome of an attempt after which no other address is tried.
-enum FinalOutcome<T> {
+/// The outcome of trying the addresses of a host.
+enum Outcome<T> {
     Connected(T),
-    /// The server at the preferred address has rejected the client.
+    /// The server at the preferred address has rejected the client, so no other address is tried.
     Rejected(Error),
+    /// The attempts on all addresses have failed.
+    AllFailed,
 }
 
 /// An attempt has failed, but another address may still work.
@@ -54,8 +56,8 @@ impl RemoteHost {
         }
     }
 
-    /// Replaces [`ATTEMPT_DELAY`](Self::ATTEMPT_DELAY). It is shortened if the deadline leaves too little time for all
-    /// addresses.
+    /// Sets the delay to use instead of [`ATTEMPT_DELAY`](Self::ATTEMPT_DELAY). The delay is shortened if the deadline
+    /// would otherwise leave too little time to try all addresses.
     #[must_use]
     pub fn with_attempt_delay(self, attempt_delay: Duration) -> Self {
         Self { attempt_delay, ..self }
@@ -67,7 +69,8 @@ impl RemoteHost {
         Self { detour, ..self }
     }
 
-    /// Returns whether connections go through relays, which a client crate that resolves the name itself would bypass.
+    /// Returns whether connections go through a test's relays. A client crate that resolves the host name itself would
+    /// bypass those relays.
     pub fn has_detour(&self) -> bool {
         self.detour.is_set()
     }
@@ -86,14 +89,14 @@ impl RemoteHost {
         let servers = self.resolver.resolve(&self.address).await?;
         let mut addresses = Vec::from_iter(servers.into_iter().map(|server| self.detour.address_for(server)));
         let preferred = *lock(&self.preferred);
-        // Moves the preferred address to the front.
+        // `false` sorts first and the sort is stable, so this only moves the preferred address to the front.
         addresses.sort_by_key(|address| Some(*address) != preferred);
         Ok(addresses)
     }
 
-    /// Returns the result of the first address on which `attempt` succeeds. An attempt must include a response from
-    /// the server, since a dead one may still accept TCP connections. Its second argument indicates whether there are
-    /// other addresses.
+    /// Calls `attempt` on the host's addresses, and returns the first successful result. `attempt` receives the
+    /// address, and whether the host has other addresses. It must not succeed before the server has sent a response,
+    /// since a dead server may still accept TCP connections.
     ///
     /// # Errors
     ///
@@ -103,7 +106,8 @@ impl RemoteHost {
         F: Future<Output = Result<T>>,
     {
         let addresses = deadline.run("DNS", self.resolve()).await?;
-        // The errors are collected outside of the attempts, which are dropped at the deadline.
+        // The attempts are dropped at the deadline. Their errors are collected here, so that they can still be reported
+        // then.
         let errors = &Mutex::new(Vec::new());
 
         let race_addresses = |addresses: Vec<SocketAddr>| {
@@ -114,7 +118,8 @@ impl RemoteHost {
                 let connecting = attempt(address, has_others);
                 attempts.push(connecting.map(move |result| self.record_attempt(address, result, errors)));
             }
-            first_success(attempts, self.attempt_delay.min(time_per_address)).map(Result::ok)
+            first_success(attempts, self.attempt_delay.min(time_per_address))
+                .map(|result| result.unwrap_or(Outcome::AllFailed))
         };
         let retries = async {
             let mut started = Instant::now();
@@ -122,8 +127,10 @@ impl RemoteHost {
                 sleep_until(started + RETRY_INTERVAL).await;
                 started = Instant::now();
                 let Ok(current_addresses) = self.resolve().await else { continue };
-                if let Ok(Some(outcome)) = timeout(RETRY_INTERVAL, race_addresses(current_addresses)).await {
-                    return outcome;
+                match timeout(RETRY_INTERVAL, race_addresses(current_addresses)).await {
+                    // A retry that fails or times out decides nothing, since the first attempts are still pending.
+                    Ok(Outcome::AllFailed) | Err(_) => {}
+                    Ok(outcome) => return outcome,
                 }
             }
         };
@@ -131,15 +138,14 @@ impl RemoteHost {
             tokio::select! {
                 biased;
                 outcome = race_addresses(addresses) => Ok(outcome),
-                outcome = retries => Ok(Some(outcome)),
+                outcome = retries => Ok(outcome),
             }
         };
 
         match deadline.run("the server", first_outcome).await {
-            Ok(Some(FinalOutcome::Connected(connection))) => return Ok(connection),
-            Ok(Some(FinalOutcome::Rejected(error))) => return Err(error),
-            // Every address has failed.
-            Ok(None) => {}
+            Ok(Outcome::Connected(connection)) => return Ok(connection),
+            Ok(Outcome::Rejected(error)) => return Err(error),
+            Ok(Outcome::AllFailed) => {}
             Err(timed_out) => lock(errors).push(timed_out),
         }
         Err(most_informative(lock(errors).drain(..)))
@@ -151,17 +157,17 @@ impl RemoteHost {
         address: SocketAddr,
         result: Result<T>,
         errors: &Mutex<Vec<Error>>,
-    ) -> Result<FinalOutcome<T>, AddressFailed> {
+    ) -> Result<Outcome<T>, AddressFailed> {
         match result {
             Ok(connection) => {
                 *lock(&self.preferred) = Some(address);
-                Ok(FinalOutcome::Connected(connection))
+                Ok(Outcome::Connected(connection))
             }
             Err(error) => {
                 let was_preferred = lock(&self.preferred).take_if(|preferred| *preferred == address).is_some();
                 // Only the preferred address is known to be the right server, so only its rejection is final.
                 if was_preferred && is_rejection(&error) {
-                    return Ok(FinalOutcome::Rejected(error));
+                    return Ok(Outcome::Rejected(error));
                 }
                 lock(errors).push(error);
                 Err(AddressFailed)
@@ -170,9 +176,10 @@ impl RemoteHost {
     }
 }
 
-/// Prefers any other kind to `Unavailable`. A refused connection comes last, since it usually concerns an address
-/// family on which the server does not listen.
+/// Chooses the error to report. Any other kind of error is preferred to `Unavailable`. A refused connection is the last
+/// choice, since it usually means only that the server does not listen on that address family.
 fn most_informative(errors: impl Iterator<Item = Error>) -> Error {
+    // `false` is less than `true`, so the minimum is an error that is neither unavailable nor refused, if there is one.
     errors
         .min_by_key(|error| (error.kind() == ErrorKind::Unavailable, is_connection_refused(error)))
         .expect("an attempt has failed or timed out")
@@ -187,7 +194,7 @@ mod tests {
     use super::*;
     use crate::SharedTimeouts;
 
-    /// Returns the number of the attempt that succeeds, when each takes the seconds that `duration` gives for it.
+    /// Returns the number of the attempt that succeeds first. Attempt number `n` takes `duration(n)` seconds.
     async fn winner(duration: impl Fn(u32) -> u64) -> Result<u32> {
         let attempts = Cell::new(0);
         let attempt = |_, _| {

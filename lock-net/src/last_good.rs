@@ -18,7 +18,7 @@ impl<T> Default for LastGood<T> {
 }
 
 impl<T: Clone> LastGood<T> {
-    /// Returns the settings that have just been read, or else the last valid ones.
+    /// Stores and returns the settings in `read`. If `read` is an error, returns the last valid settings instead.
     ///
     /// # Errors
     ///

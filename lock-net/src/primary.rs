@@ -11,12 +11,13 @@ use crate::error::is_tls_failure;
 /// How often the other hosts are retried while one is unresponsive. One of them may have been promoted meanwhile.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The shortest wait for the other hosts after one has accepted. A busy second primary must not go unnoticed, but an
-/// unresponsive host delays each new connection by this much.
+/// The minimum time to wait for the other hosts once one host is known to accept writes. The value is a compromise. It
+/// has to be long enough to notice a second primary that is busy, but an unresponsive host delays each new connection
+/// by this much.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Returns a connection to each host that accepts writes, in the configured order. `open` connects to the host with an
-/// index, and fails for a standby.
+/// Returns a connection to each host that accepts writes, in the configured order. `hosts` is the number of hosts.
+/// `open` connects to the host with the given index, and must fail if that host is a standby.
 ///
 /// # Errors
 ///
@@ -42,8 +43,9 @@ where
     }
 }
 
-/// Connects to all hosts concurrently. After the first success, it waits for the others for as long as that success
-/// took, because an old primary also accepts writes.
+/// Connects to all hosts concurrently. The first success does not end the search, because that host may be an old
+/// primary that still accepts writes. The other hosts get as much additional time as the first success took, and at
+/// least `GRACE`.
 async fn try_all<C, F>(hosts: usize, open: &impl Fn(usize) -> F) -> Result<Vec<C>>
 where
     F: Future<Output = Result<C>>,

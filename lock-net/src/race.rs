@@ -4,8 +4,8 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::timeout;
 
-/// Returns the first attempt that succeeds, and cancels the others. Each attempt starts `delay` after the previous
-/// one, or immediately when one fails.
+/// Returns the value of the first attempt that succeeds, and cancels the other attempts. Each attempt starts `delay`
+/// after the previous one, or as soon as a running attempt fails.
 ///
 /// # Errors
 ///

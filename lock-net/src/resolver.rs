@@ -11,15 +11,17 @@ use lock_core::{Address, Error, ErrorKind, Result};
 use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep};
 
-/// When a pending query is repeated, in seconds. The system's resolver waits for 5 s before it resends a lost packet.
+/// The times at which a pending query is repeated, in seconds after the start of the lookup. Without these retries, a
+/// lost packet would cost 5 s, which is how long the system's resolver waits before it resends one.
 const RETRIES: [u64; 4] = [1, 2, 3, 4];
 
 /// Resolves one host name.
 ///
-/// A lookup blocks a thread and cannot be cancelled, so concurrent callers share one. Its result is reused for twice
-/// as long as the lookup took: an ordinary lookup is repeated for each connection, and a slow one is paid only once
-/// by connections that follow each other closely. An older result is never used, since its address may belong to
-/// another server by then.
+/// A lookup blocks a thread and cannot be cancelled, so concurrent callers share one lookup.
+///
+/// The result is reused for twice as long as the lookup took. A fast lookup is therefore repeated for each connection,
+/// while connections that follow each other closely wait only once for a slow lookup. An older result is never used,
+/// since its address may belong to another server by then.
 #[derive(Debug, Default)]
 pub(crate) struct Resolver(Mutex<Option<Lookup>>);
 
@@ -49,7 +51,8 @@ impl Resolver {
             return lookup.clone();
         }
         let lookup = look_up(address.clone()).boxed().shared();
-        // The task completes the lookup on time, even if all callers are cancelled.
+        // The spawned task keeps polling the lookup even if all callers are cancelled, so that the lookup's duration
+        // and expiry are measured correctly.
         tokio::spawn(lookup.clone());
         current.insert(lookup).clone()
     }
@@ -81,8 +84,12 @@ async fn look_up(Address { host, port }: Address) -> Resolved {
     Resolved { addresses, expires_at: Instant::now() + started.elapsed() * 2 }
 }
 
-/// An unknown name is probably a mistake. The standard library exposes `EAI_AGAIN` only as the text of the C library.
-/// Apple's resolver reports any failure as an unknown name.
+/// Converts the error of a lookup. An unknown name is probably a mistake in the configuration, so the error is marked
+/// as lasting, with two exceptions.
+///
+/// The first is a temporary failure, `EAI_AGAIN`. It has to be recognized by the C library's message, because the
+/// standard library does not expose the code. The second is any failure on Apple's systems, whose resolver reports
+/// every failure as an unknown name.
 fn lookup_error(cause: io::Error) -> Error {
     let message = cause.to_string();
     let is_temporary = ["temporary", "try again"].iter().any(|phrase| message.to_lowercase().contains(phrase));

@@ -23,19 +23,24 @@ pub struct Stream {
     io: Box<dyn Io>,
     status: StreamStatus,
     addresses: Option<[SocketAddr; 2]>,
-    /// Whether the stream has no TLS and has received nothing yet.
+    /// Whether the stream is in plain text and has received nothing yet. If the server closes such a stream, the port
+    /// may require TLS.
     may_need_tls: bool,
 }
 
-/// Reports how a [`Stream`] ended. Client crates hide TLS errors, and with TLS 1.3 the rejection of a client
-/// certificate arrives only after the handshake.
+/// Reports how a [`Stream`] ended.
+///
+/// A backend needs this to report TLS errors that occur after it has handed the stream to a client crate, because
+/// client crates hide those errors. With TLS 1.3, for example, the rejection of a client certificate arrives only after
+/// the handshake.
 #[derive(Clone, Debug, Default)]
 pub struct StreamStatus(Arc<Status>);
 
 #[derive(Debug, Default)]
 struct Status {
     has_received: AtomicBool,
-    /// Set once the stream has ended. It contains an error if TLS has failed, or may be missing.
+    /// Set once the stream has ended. The value is an error if TLS has failed, or if the server may have closed the
+    /// stream because it requires TLS. After any other end, the value is `None`.
     end: OnceLock<Option<Error>>,
 }
 
@@ -50,7 +55,7 @@ impl StreamStatus {
         self.0.end.get().is_some()
     }
 
-    /// Returns the error if TLS has failed, or may be missing.
+    /// Returns an error if TLS has failed, or if the server may have closed the stream because it requires TLS.
     pub fn failure(&self) -> Option<Error> {
         self.0.end.get()?.clone()
     }
@@ -114,7 +119,7 @@ impl Stream {
         Ok((self, certificate))
     }
 
-    /// Returns the addresses of this end and of the server, unless it is a Unix socket.
+    /// Returns the local address and the server's address, in that order. Returns `None` for a Unix socket.
     pub fn addresses(&self) -> Option<[SocketAddr; 2]> {
         self.addresses
     }
@@ -124,10 +129,11 @@ impl Stream {
         self.status.clone()
     }
 
-    /// Passes on the result of a write. If it has failed, the server may have sent an alert that says why.
+    /// Passes on the result of a write. If the write has failed, first checks whether the server has sent a TLS alert
+    /// that says why.
     fn finish_write<T>(self: Pin<&mut Self>, cx: &mut Context<'_>, result: io::Result<T>) -> Poll<io::Result<T>> {
         if result.is_err() {
-            // An empty read records such an alert in the status.
+            // Reading into an empty buffer consumes no data, but makes `poll_read` record the alert in the status.
             let _ = ready!(self.poll_read(cx, &mut ReadBuf::new(&mut [])));
         }
         Poll::Ready(result)
@@ -142,9 +148,9 @@ impl Drop for Stream {
 
 impl AsyncRead for Stream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let filled = buf.filled().len();
+        let filled_before = buf.filled().len();
         let result = ready!(Pin::new(&mut self.io).poll_read(cx, buf));
-        if buf.filled().len() > filled {
+        if buf.filled().len() > filled_before {
             self.may_need_tls = false;
             self.status.record_data();
         } else if self.may_need_tls {

@@ -26,7 +26,8 @@ impl SharedTimeouts {
         self.get().request_timeout()
     }
 
-    /// Returns how long this task waits for a response. Within an extension, that can exceed the timeout of a request.
+    /// Returns how long the current task waits for a response. This is the request timeout, except that a task that is
+    /// extending a lease may wait longer.
     pub fn response(&self) -> Duration {
         self.request().max(CallScope::min_timeout())
     }
@@ -46,7 +47,8 @@ pub struct Deadline {
 }
 
 impl Deadline {
-    /// Runs one step. `peer` names what it waits for, such as "DNS".
+    /// Runs one step of connecting, until the deadline at the latest. `peer` names what the step waits for, such as
+    /// "DNS", and appears in the timeout error.
     ///
     /// # Errors
     ///
@@ -59,7 +61,8 @@ impl Deadline {
     fn timeout_error(self, peer: &str) -> Error {
         let mut message = format!("no response from {peer} within the connect_timeout of {:?}", self.timeout);
         if IS_IN_TLS_HANDSHAKE.with(Cell::get) {
-            // Redis, for example, mistakes the handshake for an incomplete command.
+            // A server without TLS may never respond to a handshake. Redis, for example, mistakes the handshake for an
+            // incomplete command.
             message += ", during the TLS handshake; check that the port uses TLS";
         }
         Error::new(ErrorKind::Unavailable, message)
@@ -71,7 +74,8 @@ tokio::task_local! {
     static IS_IN_TLS_HANDSHAKE: Cell<bool>;
 }
 
-/// Runs a TLS handshake, so that the error of the enclosing [`Deadline`] can name it.
+/// Runs a TLS handshake and marks it as in progress, so that the timeout error of the enclosing [`Deadline`] can
+/// mention the handshake.
 #[cfg(feature = "_tls")]
 pub(crate) async fn as_tls_handshake<T>(handshake: impl Future<Output = T>) -> T {
     let _ = IS_IN_TLS_HANDSHAKE.try_with(|flag| flag.set(true));

@@ -1,4 +1,4 @@
-//! Runs a program that prints credentials, such as a kubeconfig's plugin. It may wait for the user to sign in.
+//! Runs a program that prints credentials, such as a kubeconfig's plugin. The program may wait for the user to sign in.
 use std::io::{self, IsTerminal};
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
@@ -13,10 +13,12 @@ use tokio::time::{Instant, timeout};
 
 use crate::error::io_error;
 
-/// A device code is usually valid for this long.
+/// The timeout for a client's first run of a program, during which the user may have to sign in with a device code.
+/// Such a code is usually valid for this long.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
-/// A later run that hangs has to be replaced before the current credentials expire.
+/// The timeout for each later run. It is shorter, because a run that hangs has to be replaced before the current
+/// credentials expire.
 const LATER_TIMEOUT: Duration = Duration::from_secs(2 * 60);
 
 const MAX_OUTPUT_BYTES: u64 = 1 << 20;
@@ -32,18 +34,20 @@ struct LastRun {
 }
 
 impl Programs {
-    /// Returns whether the next program can read from the terminal. Only the first can: later, the terminal may belong
-    /// to a command that holds a lock.
+    /// Returns whether the next program can read from the terminal. Only a client's first program can, because the
+    /// terminal may later belong to a command that runs under a lock.
     pub fn has_terminal(&self) -> bool {
         lock(&self.0).is_none() && io::stdin().is_terminal()
     }
 
-    /// Returns the JSON that `command` prints, or null if there is none. Its standard error is that of this process,
-    /// since it may have a prompt or a secret.
+    /// Runs `command`, and returns the JSON that it prints, or null if it prints no valid JSON.
+    ///
+    /// The command's standard error is not captured, but goes to the standard error of this process. That output may
+    /// contain a prompt that the user has to see, or a secret that must not appear in an error message.
     ///
     /// # Errors
     ///
-    /// `InvalidConfig` if it cannot start, `Denied` if it fails, and `Unavailable` if it takes too long.
+    /// `InvalidConfig` if the command cannot start, `Denied` if it fails, and `Unavailable` if it takes too long.
     pub async fn run(&self, name: &str, command: Command, wants_terminal: bool) -> Result<Value> {
         let input = if wants_terminal && self.has_terminal() { Stdio::inherit() } else { Stdio::null() };
         let mut command = tokio::process::Command::from(command);
@@ -54,14 +58,14 @@ impl Programs {
 
         let previous = lock(&self.0).replace(LastRun { name: name.to_owned(), ended: None });
         let limit = if previous.is_none() { FIRST_TIMEOUT } else { LATER_TIMEOUT };
-        let result = timeout(limit, output(name, child)).await;
+        let result = timeout(limit, read_json(name, child)).await;
         *lock(&self.0) = Some(LastRun { name: name.to_owned(), ended: Some(Instant::now()) });
         result.unwrap_or_else(|_| {
             Err(Error::new(ErrorKind::Unavailable, format!("{name} did not finish within {limit:?}")))
         })
     }
 
-    /// Returns the name of the program that is running, or has ended after `time`.
+    /// Returns the name of the latest program, if that program is still running or has ended after `time`.
     pub(super) fn active_since(&self, time: Instant) -> Option<String> {
         let last = lock(&self.0);
         let last = last.as_ref()?;
@@ -70,18 +74,20 @@ impl Programs {
     }
 }
 
-async fn output(name: &str, mut child: Child) -> Result<Value> {
+async fn read_json(name: &str, mut child: Child) -> Result<Value> {
     let mut output = Vec::new();
     let pipe = child.stdout.take().expect("it is piped");
     let mut stdout = pipe.take(MAX_OUTPUT_BYTES);
-    // Reading stops at complete JSON, since a browser or an agent that the program has started can keep the pipe open.
+    // Stop reading as soon as the output is complete JSON. The end of the pipe may never come, because a browser or an
+    // agent that the program has started can keep the pipe open.
     while serde_json::from_slice::<Value>(&output).is_err() {
         let bytes_read = stdout.read_buf(&mut output).await.map_err(io_error)?;
         if bytes_read == 0 {
             break;
         }
     }
-    // There is no status if the process ignores SIGCHLD, or reaps all children as process 1.
+    // `wait` fails if this process ignores SIGCHLD, or if it runs as process 1 and reaps all children. The exit status
+    // is then unknown, and the output is used as after a success.
     match child.wait().await {
         Ok(status) if !status.success() => Err(Error::new(ErrorKind::Denied, format!("{name} failed ({status})"))),
         _ => Ok(serde_json::from_slice(&output).unwrap_or_default()),

@@ -18,7 +18,7 @@ use crate::timeouts::SharedTimeouts;
 /// fail for this long without sending a request.
 const RESULT_REUSE: Duration = Duration::from_secs(1);
 
-/// The shortest time between scheduled reloads. Until one succeeds, the old credentials stay in use.
+/// The shortest time between scheduled reloads. Until a reload succeeds, the old credentials stay in use.
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a rejection is attributed to a rotation of the credentials.
@@ -29,7 +29,7 @@ pub trait Load: Send + 'static {
     /// A client that uses one set of credentials.
     type Session: Send + Sync;
 
-    /// Returns a new session, and the time after which to replace it.
+    /// Returns a new session, and how long to use it before it is replaced.
     fn load(
         &mut self,
         timeouts: &SharedTimeouts,
@@ -40,7 +40,8 @@ pub trait Load: Send + 'static {
     fn close_idle(session: &Self::Session);
 }
 
-/// The cause of an error that other credentials could avoid.
+/// Marks an error as a rejection of the credentials, so that the request may succeed with other credentials. It is
+/// attached as the error's source.
 #[derive(Debug, Default, thiserror::Error)]
 #[error("rejected the credentials")]
 #[non_exhaustive]
@@ -52,8 +53,9 @@ pub struct Rotation<L: Load> {
     programs: Programs,
     current: Mutex<Option<Current<L::Session>>>,
     loader: tokio::sync::Mutex<Loader<L, L::Session>>,
-    /// The last two sessions that were not rejected, newest first. One response does not show that credentials work:
-    /// it can come from a gateway, or from the only server that has them yet.
+    /// The last two sessions whose requests have succeeded, newest first. Two are kept because one successful response
+    /// does not prove that the newest credentials work everywhere. That response may have come from a gateway, or from
+    /// the only server that knows the new credentials so far.
     accepted: Mutex<Vec<Arc<L::Session>>>,
     rejected_since: Mutex<Option<Instant>>,
     /// The error of the last call whose credentials were all rejected.
@@ -130,8 +132,11 @@ impl<L: Load> Rotation<L> {
         self.reload().await
     }
 
-    /// Sends a request. After [`Unauthenticated`], resends it with the last accepted credentials, in case their source
-    /// is ahead of the server, and then with reloaded ones.
+    /// Sends a request with the current credentials.
+    ///
+    /// If the request fails with [`Unauthenticated`], resends it with the last accepted credentials, in case the source
+    /// has rotated the credentials before the server has. If those are rejected too, reloads the credentials and sends
+    /// the request once more.
     ///
     /// # Errors
     ///
@@ -170,6 +175,7 @@ impl<L: Load> Rotation<L> {
         }
     }
 
+    /// Records that a request with `session` has succeeded, and keeps the session as a fallback.
     fn accept(&self, session: Arc<L::Session>) {
         *lock(&self.rejected_since) = None;
         *lock(&self.last_rejection) = None;
@@ -205,11 +211,13 @@ impl<L: Load> Rotation<L> {
         error
     }
 
-    /// The reload continues if the caller times out, and the next caller waits for the same one.
+    /// Loads new credentials, and waits for them. The load runs in its own task, so it continues if the caller times
+    /// out, and the next caller waits for that same load.
     async fn reload(self: &Arc<Self>) -> Result<Arc<L::Session>> {
         let task = tokio::spawn(Arc::clone(self).load_once());
         let load = async { task.await.map_err(|error| Error::new(ErrorKind::Unavailable, error.to_string()))? };
-        // A user who sees the prompt can also interrupt the process.
+        // During the first load, a user at a terminal can see the program's prompt and can interrupt the process. So
+        // the client keeps waiting for as long as the program runs.
         let is_attended = self.loaded().is_none() && io::stderr().is_terminal();
         let on_slow_program = if is_attended { OnSlowProgram::RestartTimeout } else { OnSlowProgram::Fail };
         let session = self.with_timeout(load, on_slow_program).await.map_err(Error::without_effect)?;
@@ -217,7 +225,8 @@ impl<L: Load> Rotation<L> {
         Ok(session)
     }
 
-    /// Limits `load` to the `connect_timeout`.
+    /// Limits `load` to the `connect_timeout`. If a credential program has run during that time, `on_slow_program`
+    /// decides whether the wait continues.
     async fn with_timeout<T>(
         &self,
         load: impl Future<Output = Result<T>>,
@@ -241,6 +250,7 @@ impl<L: Load> Rotation<L> {
         }
     }
 
+    /// Loads a new session and makes it the current one. If another load has just finished, returns its result instead.
     async fn load_once(self: Arc<Self>) -> Result<Arc<L::Session>> {
         let mut loader = self.loader.lock().await;
         if let Some(last) = &loader.last
@@ -277,7 +287,7 @@ impl<L: Load> fmt::Debug for Rotation<L> {
 mod tests {
     use super::*;
 
-    /// Its tokens are 1, 2, 3 and so on.
+    /// A source that issues the tokens 1, 2, 3 and so on.
     struct Issuer(u32);
 
     impl Load for Issuer {

@@ -4,7 +4,7 @@ use std::str::FromStr;
 use hyper::Uri;
 use lock_core::{Address, Error, ErrorKind, Result};
 
-/// Leaves room for the rest of a URI.
+/// The maximum length of a base URL. It leaves room for a request's path and query within the length limit of a URI.
 const MAX_BYTES: usize = 8192;
 
 /// The base URL of a server. It has no credentials and no query.

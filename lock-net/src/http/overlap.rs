@@ -10,7 +10,7 @@ use hyper::body::{Bytes, Frame};
 use tokio::sync::Barrier;
 use tokio::time::sleep;
 
-/// The time that the server gets to start on both requests.
+/// How long both bodies stay unfinished after both requests have been sent, so that the server starts to process both.
 const DELAY: Duration = Duration::from_millis(50);
 
 pub(super) type Body = UnsyncBoxBody<Bytes, Infallible>;
@@ -26,6 +26,7 @@ impl Default for Overlap {
 }
 
 impl Overlap {
+    /// Returns a body that holds back the last byte of `content` until the other upload has reached its last byte too.
     pub(super) fn body(self, mut content: Bytes) -> Body {
         let last_byte = content.split_off(content.len().saturating_sub(1));
         let end = async move {

@@ -24,7 +24,8 @@ use crate::stream::{Stream, StreamStatus};
 use crate::timeouts::{Deadline, SharedTimeouts};
 use crate::tls::TlsClient;
 
-/// Large enough for a page of Kubernetes Leases of the largest size.
+/// The maximum size of a response body. It is large enough for a page of Kubernetes Lease objects, even if each object
+/// has the maximum size.
 const MAX_RESPONSE_BYTES: usize = 128 << 20;
 
 /// How long a read waits on an old connection before it is also sent on a new one.
@@ -32,7 +33,7 @@ const HEDGE_DELAY: Duration = Duration::from_secs(1);
 
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 
-/// A response extension: a new connection has worked after an old one did not.
+/// A response extension that marks a response from a new connection, after an old connection has failed or was slow.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Reconnected;
@@ -72,7 +73,7 @@ pub struct Pool {
     route: Route,
     tls: Option<TlsClient>,
     timeouts: SharedTimeouts,
-    /// The most recently used is last.
+    /// The idle connections, with the most recently used one last.
     idle: Mutex<Vec<Connection>>,
 }
 
@@ -89,7 +90,8 @@ impl Pool {
         Self { host: self.host.with_detour(route.detour.clone()), route, ..self }
     }
 
-    /// Returns ", through the proxy ADDRESS" if the last connection had one, and otherwise nothing.
+    /// Returns the text ", through the proxy ADDRESS" if the last connection went through a proxy, and otherwise an
+    /// empty string.
     pub fn describe_route(&self) -> String {
         self.route.proxy().map(|proxy| format!(", through {proxy}")).unwrap_or_default()
     }
@@ -104,8 +106,13 @@ impl Pool {
         lock(&self.idle).clear();
     }
 
-    /// Returns the whole response. Only a GET is resent if an old connection fails or is slow. Every lock operation
-    /// starts with one, so its write gets a connection that has just worked. A 403 can end the use of a proxy.
+    /// Sends a request, and returns the whole response.
+    ///
+    /// If an old connection fails or is slow, only a GET is resent on a new connection. Every lock operation starts
+    /// with a GET, so the write that follows gets a connection that has just worked.
+    ///
+    /// If a response through a proxy has the status 403, the pool may try a direct connection. If it can open one, it
+    /// sends the request again on that connection, and stops using the proxy.
     ///
     /// # Errors
     ///
@@ -117,7 +124,8 @@ impl Pool {
         if !is_denied_through_proxy {
             return Ok(response);
         }
-        // The caller's timeout has to leave time for the request.
+        // The direct connection gets only half of the request timeout, so that the caller's timeout leaves time to send
+        // the request again.
         let direct = within(self.timeouts.request() / 2, self.connect_directly(self.timeouts.connect_deadline()));
         let Some(connection) = self.route.reconsider(direct).await else { return Ok(response) };
         let exchanged = self.exchange(connection, request).await?;
@@ -195,6 +203,8 @@ impl Pool {
         Ok(Connection { is_proxied: true, ..Connection::new(stream).await? })
     }
 
+    /// Connects without a proxy. If the host has several addresses and there is no TLS, first probes each address on a
+    /// separate connection.
     async fn connect_directly(&self, deadline: Deadline) -> Result<Connection> {
         let has_probed = &AtomicBool::new(false);
         let attempt = |address, has_others| async move {
@@ -207,13 +217,15 @@ impl Pool {
         };
         let mut result = self.host.connect(deadline, attempt).await;
         if result.is_err() && has_probed.load(Ordering::Relaxed) {
-            // A proxy may drop the probe, and still forward other requests.
+            // A reverse proxy in front of the server may drop the probe but forward other requests. So try again
+            // without a probe.
             result = self.host.connect(deadline, |address, _| self.open(address)).await;
         }
         result
     }
 
-    /// A dead server may still accept connections. Without a TLS handshake, only a response shows that it works.
+    /// Checks that a server responds to a request. A dead server may still accept connections, and without a TLS
+    /// handshake, only a response shows that the server works.
     async fn probe(&self, connection: Connection) -> Result<()> {
         let request = Request::options("*").body(Bytes::new()).expect("the request is valid");
         let exchanged = self.exchange(connection, &request).await?;
@@ -236,14 +248,16 @@ impl Pool {
             if connection.is_proxied {
                 response.extensions_mut().insert(Proxied);
             }
-            // MinIO closes the connection after this status, without announcing it.
+            // MinIO closes the connection after a response with the status 412, without announcing that it will.
             let is_reusable =
                 response.status() != StatusCode::PRECONDITION_FAILED && connection.sender.ready().await.is_ok();
-            Ok(Exchanged { response, reusable: is_reusable.then_some(connection) })
+            let reusable = if is_reusable { Some(connection) } else { None };
+            Ok(Exchanged { response, reusable })
         })
         .await
     }
 
+    /// Sends a request, and returns as soon as the head of the response has arrived.
     async fn start(&self, connection: &mut Connection, request: &Request<Bytes>) -> Result<Response<Incoming>> {
         let (mut head, content) = request.clone().into_parts();
         head.uri = head.uri.path_and_query().cloned().map(Into::into).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Opens a tunnel through an HTTP or SOCKS5 proxy. TLS to the server runs within it, so the proxy can neither cache nor
-//! resend a request.
+//! Opens a tunnel through an HTTP or SOCKS5 proxy. The TLS connection to the server runs inside the tunnel, so the
+//! proxy can neither cache a response nor resend a request.
 use std::fmt;
 use std::future::ready;
 use std::io;
@@ -39,13 +39,15 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    /// Parses the URL of a proxy. `setting` names its origin.
+    /// Parses the URL of a proxy. `setting` is the name of the variable or field that contains the URL, for error
+    /// messages.
     pub(super) fn parse(url: &str, setting: &str, detour: &Detour) -> Result<Self> {
         let invalid = || {
             let expected = "http://, https:// or socks5://, and then [USER:PASSWORD@]HOST[:PORT] with %40 for '@'";
             Error::new(ErrorKind::InvalidConfig, format!("invalid {setting}: expected {expected}"))
         };
-        // hyper-util parses the URL of a proxy only as a part of matching it to a server.
+        // hyper-util parses the URL of a proxy only while it matches the proxy to a server, so this matches it to a
+        // dummy server.
         let any_server = Uri::from_static("https://server");
         let url = Matcher::builder().https(url).build().intercept(&any_server).ok_or_else(invalid)?;
         let (protocol, default_port) = match url.uri().scheme_str() {
@@ -60,7 +62,7 @@ impl Proxy {
         Ok(Self { protocol, host, url, tls: TlsLoader::default() })
     }
 
-    /// Returns a connection to `server`, whose name the proxy resolves.
+    /// Returns a connection to `server` through the proxy. The proxy resolves the server's name.
     pub(super) async fn tunnel(&self, server: &Address, deadline: Deadline) -> Result<Stream> {
         let settings = if self.protocol == Protocol::Https { Some(Tls::new()) } else { None };
         let tls = self.tls.load(settings.as_ref(), &self.host.address().host).await?;

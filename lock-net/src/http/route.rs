@@ -1,8 +1,8 @@
 //! Decides whether a connection goes through a proxy.
 //!
-//! `HTTPS_PROXY` is often set for other hosts than the lock server, and that proxy may be unable to reach the server,
-//! or the server may deny what comes through it. So by default a client tries a direct connection first, and never
-//! uses the proxy once that has worked.
+//! `HTTPS_PROXY` is often meant for hosts other than the lock server. That proxy may be unable to reach the lock
+//! server, or the lock server may deny requests that come through it. So by default a client tries a direct connection
+//! first. Once a direct connection has worked, the client never uses the proxy again.
 use std::collections::HashMap;
 use std::env;
 use std::sync::{Arc, Mutex};
@@ -26,7 +26,7 @@ const HEAD_START: Duration = Duration::from_secs(1);
 enum RouteKind {
     Direct,
     Proxied,
-    /// Through the proxy, and a second direct attempt has failed too.
+    /// Like `Proxied`, but a second direct attempt has failed too, so `reconsider` makes no further attempt.
     OnlyProxied,
 }
 
@@ -46,20 +46,23 @@ pub struct Router {
     uses_proxy: Option<bool>,
     https_proxy: Option<Secret>,
     no_proxy: String,
-    /// Keyed by the server's address. The map outlives the pools, which are replaced together with the credentials.
+    /// The last route to each server, keyed by the server's address. It is stored here rather than in a pool, because
+    /// the pools are replaced whenever the credentials are.
     last_kinds: Arc<Mutex<HashMap<String, LastKind>>>,
     detour: Detour,
 }
 
 impl Router {
-    /// Reads `HTTPS_PROXY` and `NO_PROXY`. With `Some(true)` the proxy is the only route to the servers that they do
-    /// not exempt, and with `Some(false)` no proxy is used.
+    /// Reads `HTTPS_PROXY` and `NO_PROXY`.
+    ///
+    /// If `uses_proxy` is `Some(true)`, the proxy is the only route to every server that `NO_PROXY` does not exempt. If
+    /// it is `Some(false)`, no proxy is used. If it is `None`, a direct connection is tried first, and then the proxy.
     pub fn from_env(uses_proxy: Option<bool>) -> Self {
         let https_proxy = non_empty_variable("HTTPS_PROXY").or_else(|| non_empty_variable("https_proxy"));
         Self {
             uses_proxy,
             https_proxy: https_proxy.map(|url| Secret::new(url.trim())),
-            // kubectl prefers the first spelling, and the AWS CLI the second.
+            // Both spellings apply, because kubectl prefers `NO_PROXY` and the AWS CLI prefers `no_proxy`.
             no_proxy: ["NO_PROXY", "no_proxy"].map(|name| env::var(name).unwrap_or_default()).join(","),
             last_kinds: Arc::default(),
             detour: Detour::current(),
@@ -113,8 +116,11 @@ fn non_empty_variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Returns whether `NO_PROXY` covers the server. hyper-util matches domains, addresses and networks. kubectl also
-/// accepts wildcards and ports, so those are removed from the entries first.
+/// Returns whether `NO_PROXY` covers the server.
+///
+/// hyper-util does the matching, and understands domains, addresses and networks. kubectl also accepts entries with
+/// wildcards and ports. To support those entries, wildcards and the server's port are removed before the entries are
+/// passed to hyper-util.
 fn is_exempt(no_proxy: &str, server: &Address) -> bool {
     let port = format!(":{}", server.port);
     let entries = no_proxy.split(',').map(str::trim);
@@ -138,7 +144,8 @@ enum Plan {
     #[default]
     Direct,
     Proxied(Proxy),
-    /// An invalid proxy is only reported if a direct connection fails.
+    /// Connects directly or through the proxy, whichever works. If the proxy's URL is invalid, that error is reported
+    /// only when a direct connection fails.
     Either {
         proxy: Result<Proxy>,
         last_kind: LastKind,
@@ -187,14 +194,16 @@ impl Route {
         }
         let (kind, connection) = first_success(attempts, HEAD_START).await.map_err(both_failed)?;
         let mut last_kind = lock(last_kind);
+        // A direct success is always recorded. A proxied success must not overwrite `Direct` or `OnlyProxied`.
         if kind == RouteKind::Direct || last_kind.is_none() {
             *last_kind = Some(kind);
         }
         Ok(connection)
     }
 
-    /// Tries a direct connection again after the server has denied a request through the proxy, which may have been
-    /// chosen only because one attempt was slow.
+    /// Tries a direct connection again, after the server has denied a request that came through the proxy. The proxy
+    /// may have been chosen only because one direct attempt was slow. Returns the direct connection, or `None` if the
+    /// client has to keep using the proxy.
     pub(super) async fn reconsider<T>(&self, direct: impl Future<Output = Result<T>>) -> Option<T> {
         let Plan::Either { last_kind, .. } = &self.plan else { return None };
         if *lock(last_kind) == Some(RouteKind::OnlyProxied) {
@@ -219,8 +228,10 @@ async fn tagged<T>(
     attempt.await.map(|connection| (kind, connection)).map_err(|error| (kind, error))
 }
 
-/// The direct attempt decides the error's kind, so that a proxy's denial does not end a wait for the server.
+/// Combines the errors of the direct and the proxied attempt. The result has the kind of the direct error. Otherwise a
+/// denial by the proxy would make a caller give up while the server is only temporarily unavailable.
 fn both_failed(mut failures: Vec<(RouteKind, Error)>) -> Error {
+    // `Direct` sorts before `Proxied`.
     failures.sort_by_key(|(kind, _)| *kind);
     let [(_, direct), (_, proxied)] = &failures[..] else { unreachable!("there are two attempts") };
     let message = format!("{direct}; {proxied}");

@@ -61,8 +61,9 @@ impl TlsLoader {
         .await
     }
 
-    /// Loads the configuration like [`load`](Self::load), but with rustls's standard verification: no pinning, and the
-    /// revocation lists in the `ca` file apply. This matches a client crate that runs rustls itself.
+    /// Loads the configuration like [`load`](Self::load), but with rustls's standard verification: certificates are not
+    /// pinned, and the revocation lists in the `ca` file apply. A client crate that runs rustls itself verifies servers
+    /// in the same way.
     ///
     /// # Errors
     ///
@@ -91,15 +92,16 @@ impl TlsLoader {
         &self,
         tls: Option<&Tls>,
         host: &str,
-        verifier: fn(&Tls, Option<&Pem>) -> Result<AnyVerifier>,
+        make_verifier: fn(&Tls, Option<&Pem>) -> Result<AnyVerifier>,
     ) -> Result<Option<TlsClient>> {
         let Some(tls) = tls.cloned() else { return Ok(None) };
         let name = server_name(tls.server_name().unwrap_or(host))?;
-        // aws-lc needs about 100 ms of CPU time for its first random byte. This overlaps that with the DNS lookup.
+        // aws-lc needs about 100 ms of CPU time to produce its first random byte. Request a byte in a detached task
+        // now, so that this work overlaps with the DNS lookup.
         drop(spawn_blocking(|| provider().secure_random.fill(&mut [0])));
         let read = read_files(move || {
             let Certificates { ca, identity } = Certificates::read(&tls)?;
-            config(identity, verifier(&tls, ca.as_ref())?)
+            config(identity, make_verifier(&tls, ca.as_ref())?)
         });
         Ok(Some(TlsClient { config: self.0.update(read.await)?, name }))
     }
@@ -178,7 +180,8 @@ fn standard_verifier(ca: Option<&Pem>) -> Result<AnyVerifier> {
     Ok(verifier.map_err(|error| invalid(format!("invalid revocation list in the \"ca\" file: {error}")))?)
 }
 
-/// Returns the certificates of the `ca` file if there is one, and otherwise those of the system.
+/// Returns the trusted root certificates. If there is a `ca` file, they are `in_file`, which the caller has parsed from
+/// that file. Otherwise they are those of the system.
 fn roots(ca: Option<&Pem>, in_file: Vec<CertificateDer<'static>>) -> Result<Arc<RootCertStore>> {
     let mut roots = RootCertStore::empty();
     // Certificates that cannot be parsed are skipped.
@@ -202,25 +205,30 @@ fn config(identity: Option<(Pem, Pem)>, verifier: AnyVerifier) -> Result<ClientC
         .dangerous()
         .with_custom_certificate_verifier(verifier);
     let Some((certificate, key)) = &identity else { return Ok(builder.with_no_client_auth()) };
-    let private = PrivateKeyDer::from_pem_slice(key.text.expose().as_bytes()).map_err(|_| invalid_pem(key))?;
-    let Some(identity) = certified_key(parse_all(certificate)?, private) else {
+    let private_key = PrivateKeyDer::from_pem_slice(key.text.expose().as_bytes()).map_err(|_| invalid_pem(key))?;
+    let Some(certified) = certified_key(parse_all(certificate)?, private_key) else {
         let files = format!("{} with key {}", certificate.origin, key.origin);
         return Err(invalid(format!("invalid client certificate {files}: expected a certificate and its private key")));
     };
-    Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))))
+    Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified))))
 }
 
-/// Checks that the key belongs to the certificate. The check of rustls fails for X.509 version 1, which servers accept
-/// and OpenSSL writes by default before version 3.2.
+/// Pairs a certificate chain with its private key. Returns `None` if the key is invalid or does not belong to the
+/// certificate.
+///
+/// rustls has its own check, `keys_match`, but that fails for certificates of X.509 version 1. Servers accept such
+/// certificates, and OpenSSL before 3.2 writes them by default. So this function also compares the public keys itself.
 fn certified_key(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Option<CertifiedKey> {
     let identity = CertifiedKey::new(chain, provider().key_provider.load_private_key(key).ok()?);
-    let in_certificate = public_key(identity.cert.first()?);
+    let certificate_key = public_key(identity.cert.first()?);
     let is_match = match identity.key.public_key() {
-        Some(own) => in_certificate.is_some_and(|certified| *certified == *own) || identity.keys_match().is_ok(),
+        Some(derived_key) => {
+            certificate_key.is_some_and(|certified| *certified == *derived_key) || identity.keys_match().is_ok()
+        }
         // The crypto provider cannot derive the public key, so there is nothing to compare.
         None => true,
     };
-    is_match.then_some(identity)
+    if is_match { Some(identity) } else { None }
 }
 
 fn parse_optional<T: PemObject>(file: Option<&Pem>) -> Result<Vec<T>> {
@@ -235,7 +243,7 @@ fn parse_all<T: PemObject>(file: &Pem) -> Result<Vec<T>> {
     T::pem_slice_iter(file.text.expose().as_bytes()).collect::<Result<_, _>>().map_err(|_| invalid_pem(file))
 }
 
-/// Replaces the parser's error, which can quote a private key.
+/// Returns the error for a file that cannot be parsed. It omits the parser's own error, which can quote a private key.
 fn invalid_pem(file: &Pem) -> Error {
     invalid(format!("invalid PEM file {}: expected certificates or an unencrypted key", file.origin))
 }

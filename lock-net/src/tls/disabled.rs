@@ -1,4 +1,4 @@
-//! The interface of `client` for a build without TLS, in which any use of TLS is an error.
+//! Replaces the module `client` in a build without TLS. It has the same interface, but any use of TLS is an error.
 use std::io;
 
 use lock_core::{Error, ErrorKind, Result, Tls};

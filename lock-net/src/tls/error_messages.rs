@@ -7,7 +7,7 @@ use rustls::{AlertDescription as Alert, CertificateError as Invalid};
 
 use crate::error::WRONG_KEY;
 
-/// Returns the failure that an error of a TLS stream contains, if it is about TLS.
+/// Converts the I/O error of a TLS stream, if rustls has caused it. Returns `None` for any other I/O error.
 pub(crate) fn tls_failure(error: &io::Error) -> Option<Error> {
     let cause = error.get_ref()?.downcast_ref::<rustls::Error>()?;
     let sentence = match cause {
@@ -41,9 +41,11 @@ pub(crate) fn tls_failure(error: &io::Error) -> Option<Error> {
     Some(Error::new(ErrorKind::Denied, format!("TLS failed: {sentence}")).with_source(cause.clone()))
 }
 
-/// Completes a sentence that starts with the certificate.
+/// Describes what is wrong with a certificate. The text completes a sentence that starts with "the server's
+/// certificate".
 fn defect(invalid: &Invalid) -> String {
-    // rustls passes on several errors of its certificate library without a variant.
+    // rustls has no variant for several errors of its certificate library. It wraps them in `Other`, where only their
+    // text identifies them.
     let is_other = |name: &str| matches!(invalid, Invalid::Other(other) if other.to_string().contains(name));
     let defect = match invalid {
         Invalid::NotValidForNameContext { expected, presented } => return name_mismatch(&expected.to_str(), presented),
@@ -72,10 +74,11 @@ fn defect(invalid: &Invalid) -> String {
     defect.to_owned()
 }
 
-/// `presented` has entries such as `DnsName("db")` and `IpAddress(10.0.0.1)`.
+/// Describes a certificate that is not valid for the host `expected`. `presented` lists the names in the certificate,
+/// in forms such as `DnsName("db")` and `IpAddress(10.0.0.1)`.
 fn name_mismatch(expected: &str, presented: &[String]) -> String {
-    let hosts = presented.iter().filter(|name| name.starts_with("DnsName") || name.starts_with("IpAddress"));
-    let hosts = hosts.filter_map(|entry| {
+    let host_entries = presented.iter().filter(|name| name.starts_with("DnsName") || name.starts_with("IpAddress"));
+    let hosts = host_entries.filter_map(|entry| {
         let (_, host) = entry.split_once('(')?;
         Some(host.trim_matches(['"', ')']))
     });

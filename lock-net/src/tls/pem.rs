@@ -9,7 +9,7 @@ use lock_core::{Result, Secret, Tls};
 pub struct Pem {
     /// The certificates or the key.
     pub text: Secret,
-    /// Names the file in an error.
+    /// The name of the file, for error messages.
     pub origin: String,
 }
 
@@ -38,7 +38,7 @@ impl Certificates {
     ///
     /// # Errors
     ///
-    /// `InvalidConfig` if one is unreadable.
+    /// `InvalidConfig` if a file is unreadable.
     pub fn read(tls: &Tls) -> Result<Self> {
         let ca = match tls.ca() {
             Some(file) if tls.verifies_server() => Some(Pem::read(file)?),

@@ -1,4 +1,5 @@
-//! The choice of a crypto provider. rustls panics if it has to choose and the build contains two.
+//! Chooses the crypto provider. The choice is not left to rustls, which panics if it has to choose in a build that
+//! contains two providers.
 #![cfg_attr(not(feature = "aws-lc-rs"), allow(deprecated, reason = "ring lacks post-quantum key exchange"))]
 use std::sync::Arc;
 
@@ -13,7 +14,8 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
     CryptoProvider::get_default().cloned().unwrap_or_else(|| Arc::new(default_provider()))
 }
 
-/// Installs a process-wide provider unless there is one, for a client crate that lets rustls choose.
+/// Installs a process-wide provider, unless one is already installed. Call this before using a client crate that leaves
+/// the choice of the provider to rustls.
 pub fn ensure_default_provider() {
     let _ = default_provider().install_default();
 }

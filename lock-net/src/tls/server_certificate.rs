@@ -4,6 +4,6 @@
 pub struct ServerCertificate {
     /// The encoded certificate.
     pub der: Vec<u8>,
-    /// The object identifier of the algorithm that signed it, in dotted form.
+    /// The object identifier of the algorithm that signed the certificate, in dotted form.
     pub signature_algorithm: String,
 }

@@ -14,17 +14,19 @@ use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
 
 use crate::error::WRONG_KEY;
 
-/// The lenient profile accepts what OpenSSL does, such as a serial number of more than 20 bytes.
+/// A certificate that is parsed with the lenient profile `Raw`. That profile accepts what OpenSSL accepts, such as a
+/// serial number of more than 20 bytes.
 type Certificate = CertificateInner<Raw>;
 
 /// The verification of rustls, extended by pinning.
 ///
-/// rustls rejects most self-signed certificates: `openssl req -x509` marks them as authorities, may write version 1,
-/// and adds no alternative names. A server that presents exactly a certificate of the `ca` file, and proves that it
-/// has the key, needs no chain.
+/// rustls rejects most self-signed certificates, because `openssl req -x509` marks them as authorities, may write them
+/// as X.509 version 1, and adds no alternative names. To support them, each certificate in the `ca` file is pinned: a
+/// server that presents exactly that certificate, and proves that it has the private key, needs no chain.
 #[derive(Clone, Debug)]
 pub(super) struct Verifier {
-    /// `None` accepts any certificate. The server must still have its key, which channel binding assumes.
+    /// The trusted authorities, or `None` to accept any certificate. Even then the server must prove that it has the
+    /// certificate's private key, because channel binding relies on that proof.
     pub(super) roots: Option<Arc<RootCertStore>>,
     pub(super) pinned: Vec<CertificateDer<'static>>,
     pub(super) checks_name: bool,
@@ -40,8 +42,10 @@ impl Verifier {
         Certificate::from_der(der).ok()
     }
 
-    /// Verifies a handshake signature with `standard`. rustls cannot parse every certificate that is pinned or
-    /// unverified, so for those it is enough that the signature matches the bare key.
+    /// Verifies a handshake signature, normally by calling `standard`, which is the check of rustls.
+    ///
+    /// A certificate needs no chain if it is pinned or if verification is off. If rustls cannot parse such a
+    /// certificate, the signature is checked directly against the certificate's public key instead.
     fn verify_signature(
         &self,
         message: &[u8],
@@ -57,7 +61,8 @@ impl Verifier {
             _ => standard(),
         };
         result.map_err(|error| match error {
-            // rustls reports a bad signature of a certificate in the same way.
+            // rustls uses `BadSignature` both for a bad handshake signature and for a bad signature on a certificate.
+            // Replace it here, so that the two can be told apart.
             Error::InvalidCertificate(CertificateError::BadSignature) => WRONG_KEY.into(),
             error => error,
         })
@@ -80,7 +85,8 @@ impl Verifier {
     }
 }
 
-/// Checks the validity period, and the purpose and the name if the certificate restricts them.
+/// Checks the validity period of a pinned certificate. Also checks the purpose if the certificate lists purposes, and
+/// the name if the certificate lists alternative names.
 fn verify_pinned(
     certificate: &Certificate,
     der: &CertificateDer<'_>,
