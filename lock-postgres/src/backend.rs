@@ -14,7 +14,7 @@ use crate::dispatcher::Dispatcher;
 use crate::listener::Listener;
 use crate::{PostgresConfig, inspect, preflight, protocol, watch, watermark};
 
-/// How long `close` waits for the connections to end. Locks do not depend on that.
+/// How long `close` waits for the connections to end. Locks are not affected if a connection takes longer.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A lock backend that stores locks in a PostgreSQL database.
@@ -24,8 +24,9 @@ pub struct PostgresBackend {
     listener: Arc<Listener>,
 }
 
-// tokio's locks and channels hide these auto traits. Calls can be dropped at any await point, so a panic in a
-// caller cannot leave the backend in an inconsistent state.
+// The compiler does not derive these auto traits, because the backend contains tokio's locks and channels. The backend
+// is unwind safe nevertheless: its calls can be dropped at any await point, so a panic in a caller cannot leave it in
+// an inconsistent state.
 impl std::panic::UnwindSafe for PostgresBackend {}
 impl std::panic::RefUnwindSafe for PostgresBackend {}
 

@@ -20,7 +20,8 @@ pub struct PostgresConfig {
     pub(crate) password: Option<Password>,
     pub(crate) tls: TlsPolicy,
     pub(crate) schema: Schema,
-    /// Whether the schema was chosen for locks, and is neither the default nor from another driver's option.
+    /// Whether the schema was chosen specifically for locks, with `lock_schema` or `with_schema`. This is `false` for
+    /// the default schema, and for one that comes from another driver's option `schema`.
     pub(crate) is_schema_chosen: bool,
     pub(crate) creates_schema: bool,
     pub(crate) reads_environment: bool,
@@ -56,7 +57,8 @@ impl PostgresConfig {
     pub(crate) fn at(endpoints: Vec<Endpoint>, database: String) -> Self {
         Self {
             endpoints,
-            // The name is a secret because it defaults to the user, which may be a misplaced password.
+            // The database name is kept secret because it defaults to the user name, and the user name may be a
+            // password that was put in the wrong place.
             database: Secret::new(database),
             user: None,
             password: None,
@@ -72,9 +74,9 @@ impl PostgresConfig {
         }
     }
 
-    /// Authenticates as this role, with this password. Both replace what the URL or an earlier setter gave. By default,
-    /// there is no password. The default role, which an empty `user` selects, has the name of the operating system's
-    /// user.
+    /// Sets the role and the password to authenticate with. Both replace any values from the URL or from an earlier
+    /// setter. By default, there is no password, and the role has the name of the operating system's user. An empty
+    /// `user` selects that default role.
     ///
     /// URL: `user:password@`, or `user@` with the option `password_file`.
     #[must_use]
@@ -141,7 +143,8 @@ impl PostgresConfig {
         self
     }
 
-    /// Ignores libpq's environment variables. By default, those that demand security apply, such as `PGSSLMODE`.
+    /// Ignores libpq's environment variables. By default, the client obeys the variables that demand more security,
+    /// such as `PGSSLMODE`.
     ///
     /// URL: the option `pg_env=false`.
     #[must_use]
@@ -150,8 +153,8 @@ impl PostgresConfig {
         self
     }
 
-    /// Makes waiters poll instead of using `LISTEN`, which saves a connection. By default they poll only where
-    /// notifications do not arrive.
+    /// Makes waiters poll instead of using `LISTEN`. Polling needs one connection fewer. By default, waiters poll only
+    /// if notifications do not arrive.
     ///
     /// URL: the option `notify=false`.
     #[must_use]
@@ -160,8 +163,8 @@ impl PostgresConfig {
         self
     }
 
-    /// Returns the SQL that creates the schema, for an administrator or a migration tool. It also grants the necessary
-    /// permissions to `role`, or by default to the configured user.
+    /// Returns the SQL that creates the schema, for an administrator or a migration tool. The SQL also grants the
+    /// necessary permissions to `role`, or to the configured user if `role` is `None`.
     pub fn schema_sql(&self, role: Option<&str>) -> String {
         let mut sql = self.schema.create_schema() + &self.schema.create_objects(Part::Everything);
         let configured_user = self.user.as_ref().map(Secret::expose);
@@ -205,7 +208,8 @@ mod tests {
         assert_eq!(config.user.as_ref().map(Secret::expose), Some("app"));
         assert!(matches!(&config.password, Some(Password::Given(password)) if password.expose() == "s3cret"));
         assert!(!format!("{config:?}").contains("s3cret"));
-        // The URL has selected the database by its user. Other credentials must not move the locks.
+        // The URL names no database, so the database has the name of the URL's user. Changing the credentials must not
+        // move the locks to another database.
         assert_eq!(config.database.expose(), "old");
     }
 

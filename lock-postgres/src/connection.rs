@@ -20,7 +20,8 @@ use crate::transport::Transport;
 /// How long a dropped connection may take to close in an orderly way.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Enough for lock operations, watermarks, and the extensions of a few TTLs.
+/// The maximum number of prepared statements on a connection. It is enough for lock operations, for watermarks, and for
+/// extensions with a few different TTLs, each of which may need its own statement.
 const MAX_PREPARED: usize = 8;
 
 pub(crate) type Notifications = mpsc::UnboundedSender<Notification>;
@@ -28,7 +29,8 @@ pub(crate) type Notifications = mpsc::UnboundedSender<Notification>;
 /// The half of a tokio-postgres connection that performs the I/O.
 type Socket = tokio_postgres::Connection<Transport, Transport>;
 
-/// A connection that executes one statement at a time, so that a warning belongs to a known statement.
+/// A connection that executes one statement at a time, so that each warning from the server can be attributed to its
+/// statement.
 pub(crate) struct Connection {
     pub(crate) server: Arc<str>,
     pub(crate) status: StreamStatus,
@@ -36,13 +38,16 @@ pub(crate) struct Connection {
     pub(crate) latency: Duration,
     /// The duration of the last statement that is known to have waited for its commit.
     pub(crate) commit_latency: Duration,
-    /// Whether one server process is known to execute all statements, so that they can be prepared.
+    /// Whether the connection is known to reach the server without a pooler. Only then does one server process execute
+    /// all statements, so only then can they be prepared.
     pub(crate) is_direct: bool,
-    /// The frequent statements by their SQL, which includes the timeout.
+    /// The prepared forms of the frequent statements. The key is the SQL, including the comment with the timeout.
     prepared: HashMap<String, tokio_postgres::Statement>,
     client: Client,
-    /// Whether the server has stopped waiting for a standby. It reports that as a warning, and then as a success.
+    /// Whether the server has stopped waiting for a standby to confirm the current statement's commit. The server sends
+    /// only a warning in that case, and then reports the statement as successful.
     is_unreplicated: Arc<AtomicBool>,
+    /// Dropping this sender notifies the I/O task that the connection was dropped.
     _on_drop: oneshot::Sender<()>,
 }
 
@@ -80,7 +85,8 @@ impl Connection {
         (connection, task)
     }
 
-    /// Executes a statement. The caller has to drop the connection if there is no response within `limit`.
+    /// Executes a statement, which is tagged with the timeout `limit`. This method does not enforce the timeout: the
+    /// caller has to drop the connection if there is no response in time.
     pub(crate) async fn execute(&mut self, statement: &Statement, limit: Duration) -> Result<Vec<Row>> {
         let started = Instant::now();
         let sql = abandoned_statements::tag(&statement.sql, limit);
@@ -89,8 +95,9 @@ impl Connection {
         } else if statement.is_frequent && self.is_direct {
             self.execute_prepared(sql, statement).await
         } else {
-            let typed = statement.parameters.iter().map(|parameter| (parameter.value(), parameter.sql_type.clone()));
-            self.client.query_typed(&sql, &Vec::from_iter(typed)).await
+            let typed_values =
+                statement.parameters.iter().map(|parameter| (parameter.value(), parameter.sql_type.clone()));
+            self.client.query_typed(&sql, &Vec::from_iter(typed_values)).await
         };
         self.latency = started.elapsed();
 
@@ -101,7 +108,10 @@ impl Connection {
         result.map_err(classify)
     }
 
-    /// A statement that fails is prepared again, because its procedure may have been replaced.
+    /// Executes a statement in its prepared form, and prepares it first if necessary.
+    ///
+    /// The prepared form is taken out of the cache, and put back only after a success. A statement that fails is
+    /// therefore prepared again next time, in case the procedure that it calls has been replaced.
     async fn execute_prepared(
         &mut self,
         sql: String,
@@ -127,7 +137,8 @@ impl Connection {
     }
 }
 
-/// Performs a connection's I/O until it closes. A notice is handled before the responses that follow it are delivered.
+/// Performs a connection's I/O until it closes. Each notice is handled before any later response is delivered, so
+/// `is_unreplicated` is already set when the affected statement returns.
 async fn drive(socket: &mut Socket, is_unreplicated: &AtomicBool, notifications: Option<&Notifications>) {
     while let Some(Ok(message)) = poll_fn(|context| socket.poll_message(context)).await {
         match message {

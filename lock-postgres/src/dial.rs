@@ -30,7 +30,7 @@ pub(crate) struct Dialer {
     pub(crate) config: PostgresConfig,
     pub(crate) environment: Environment,
     pub(crate) timeouts: SharedTimeouts,
-    /// When a connection was last refused because the server or the role had too many.
+    /// The last time that a connection was refused because the server or the role had too many connections.
     pub(crate) limit_reached: watch::Sender<Option<Instant>>,
     pub(crate) log: ConnectionLog,
     /// The I/O tasks of the connections.
@@ -90,13 +90,13 @@ impl Dialer {
 
     /// Connects to the primary.
     pub(crate) async fn dial(&self, notifications: Option<&Notifications>) -> Result<Connection> {
-        let find = async |login: Option<Login>| {
+        let find_writable = async |login: Option<Login>| {
             let pending_logins = PendingLogins::new();
-            let attempt = self.attempt(login.as_ref(), notifications, &pending_logins)?;
+            let attempt = self.new_attempt(login.as_ref(), notifications, &pending_logins)?;
             lock_net::find_writable(self.hosts.len(), |index| self.open_host(index, attempt)).await
         };
         let connect = async {
-            let writable = self.authenticator.authenticate(&self.timeouts, find).await?;
+            let writable = self.authenticator.authenticate(&self.timeouts, find_writable).await?;
             primary::choose(writable, self.timeouts.request()).await
         };
         connect.await.map_err(|error| self.report_failure(error))
@@ -116,11 +116,11 @@ impl Dialer {
     pub(crate) async fn dial_host(&self, index: usize) -> Result<Connection> {
         let login = self.authenticator.accepted();
         let pending_logins = PendingLogins::new();
-        let attempt = self.attempt(login.as_ref(), None, &pending_logins)?;
+        let attempt = self.new_attempt(login.as_ref(), None, &pending_logins)?;
         self.open_host(index, attempt).await
     }
 
-    fn attempt<'a>(
+    fn new_attempt<'a>(
         &'a self,
         login: Option<&'a Login>,
         notifications: Option<&'a Notifications>,
@@ -135,7 +135,7 @@ impl Dialer {
         let opened = match &self.hosts[index] {
             Host::Tcp(host) => {
                 let handshake = &attempt.tls.load(&self.tls, &host.address().host).await?;
-                let open = |address, _| self.open_socket(server, Socket::Tcp(address), handshake, attempt);
+                let open = |address, _| self.open_tcp(server, Socket::Tcp(address), handshake, attempt);
                 host.connect(attempt.deadline, open).await
             }
             // As in libpq, a Unix socket has no TLS.
@@ -147,10 +147,13 @@ impl Dialer {
         opened.map_err(|error| self.hide_credentials(error, attempt.login).in_context(context(server)))
     }
 
-    /// Removes the credentials from an error. Without a password, the role may be a misplaced one.
+    /// Removes the credentials from an error.
+    ///
+    /// If there is no password, the configured role may be a password that was put in the wrong place. The role is then
+    /// removed too, unless it looks like a role name or the server has accepted it.
     fn hide_credentials(&self, error: Error, login: Option<&Login>) -> Error {
         let looks_like_role = self.config.user.as_ref().is_some_and(|user| is_plain_role(user.expose()));
-        // The server looks up the database only after it has accepted the role.
+        // This code reports an unknown database. The server looks up the database only after it has accepted the role.
         let is_accepted_role = has_code(&error, &[SqlState::INVALID_CATALOG_NAME]);
         if login.is_none() && (looks_like_role || is_accepted_role) {
             return error;
@@ -158,8 +161,9 @@ impl Dialer {
         self.authenticator.explain(error, login)
     }
 
-    /// Opens a TCP connection. If TLS is optional and fails, or `pg_hba.conf` rejects it, retries without TLS.
-    async fn open_socket(
+    /// Opens a TCP connection. If TLS is optional, retries in plain text when TLS fails or when `pg_hba.conf` rejects
+    /// the encrypted connection.
+    async fn open_tcp(
         &self,
         server: &str,
         socket: Socket,
@@ -178,11 +182,13 @@ impl Dialer {
         }
     }
 
+    /// Opens one stream, authenticates on it, and checks the server.
     async fn open(&self, server: &str, socket: Socket, tls: Handshake, attempt: Attempt<'_>) -> Result<Connection> {
-        let startup = self.startup(attempt, &tls)?;
+        let startup = self.startup_config(attempt, &tls)?;
         let target = Target { server: server.to_owned(), socket: socket.clone() };
         if !attempt.pending_logins.allows(&target) {
-            // Only a retry can get here, and its timeout ends the wait.
+            // An earlier login to this target is still pending, so this attempt is a retry. It opens no stream, and
+            // waits until the retry's timeout cancels it.
             return pending().await;
         }
 
@@ -190,8 +196,8 @@ impl Dialer {
         let status = stream.status();
         attempt.pending_logins.add(target, status.clone());
         let addresses = stream.addresses();
-        let started = startup.connect_raw(Transport::new(stream), tls).await;
-        let (client, io) = started.map_err(|error| match status.failure() {
+        let startup_result = startup.connect_raw(Transport::new(stream), tls).await;
+        let (client, io) = startup_result.map_err(|error| match status.failure() {
             Some(failure) if is_tls_failure(&failure) => failure,
             _ => classify_startup(error),
         })?;
@@ -202,7 +208,7 @@ impl Dialer {
         Ok(connection)
     }
 
-    fn startup(&self, attempt: Attempt<'_>, handshake: &Handshake) -> Result<tokio_postgres::Config> {
+    fn startup_config(&self, attempt: Attempt<'_>, handshake: &Handshake) -> Result<tokio_postgres::Config> {
         let Attempt { tls, login, .. } = attempt;
         let config = &self.config;
         let mut startup = tokio_postgres::Config::new();
@@ -243,7 +249,8 @@ impl Socket {
 
 /// Whether a client with optional TLS retries in plain text after this error.
 fn allows_plain_text_retry(error: &Error) -> bool {
-    // The signature may only be too weak for rustls, and plain text would be weaker still.
+    // The server's signature may be genuine, and merely too weak for rustls. Plain text would be weaker still, so the
+    // client does not fall back to it.
     if is_bad_signature(error) {
         return false;
     }

@@ -24,7 +24,8 @@ pub(crate) struct Dispatcher {
     status: WorkerStatus,
     /// The main worker, which the first request starts.
     main: Mutex<Option<Arc<Queue>>>,
-    /// The worker for extensions that the main one has kept waiting. It ends with the last of them.
+    /// A second worker, for extensions that the main worker has kept waiting. It stops when the last of those
+    /// extensions has finished.
     spare: Mutex<Weak<Queue>>,
     watermark_calls: AtomicU64,
 }
@@ -47,9 +48,10 @@ impl Dispatcher {
         submit(self.main(), |reply| Job::Operation(operation, reply)).await
     }
 
-    /// Executes an extension. If it is stuck behind another request, also sends it over a spare connection.
+    /// Executes an extension. If its response is overdue while the main worker is busy with another kind of request,
+    /// also sends the extension over a spare connection. An error on the spare connection is ignored.
     pub(crate) async fn extend(&self, operation: Operation) -> Result<Outcome> {
-        let overtake = async {
+        let on_spare = async {
             sleep(operation.resend_after()).await;
             let _ = self.status.is_busy.subscribe().wait_for(|is_busy| *is_busy).await;
             submit(self.spare(), |reply| Job::Operation(operation.clone(), reply)).await
@@ -57,7 +59,7 @@ impl Dispatcher {
         tokio::select! {
             biased;
             result = self.execute(operation.clone()) => result,
-            Ok(outcome) = overtake => Ok(outcome),
+            Ok(outcome) = on_spare => Ok(outcome),
         }
     }
 
@@ -66,7 +68,7 @@ impl Dispatcher {
         submit(self.main(), |reply| Job::Watermark(raise, reply)).await
     }
 
-    /// Returns the number of calls for watermarks, including this one.
+    /// Counts a watermark call. Returns the number of such calls so far, including this one.
     pub(crate) fn count_watermark_call(&self) -> u64 {
         self.watermark_calls.fetch_add(1, Ordering::Relaxed) + 1
     }
@@ -75,8 +77,8 @@ impl Dispatcher {
         submit(self.main(), |reply| Job::Query(statement, reply)).await
     }
 
-    /// Executes a statement without creating the objects that it needs. Returns no rows if they are missing, which
-    /// `exists` decides from the layout of the schema.
+    /// Executes a statement without creating the database objects that it needs, and returns no rows if those objects
+    /// are missing. `exists` checks whether a schema layout contains the objects.
     pub(crate) async fn query_if(
         &self,
         exists: fn(Layout) -> bool,
@@ -86,7 +88,9 @@ impl Dispatcher {
             Err(error) if is_undefined(&error) => {}
             result => return result,
         }
-        // The error may have come from a standby, or another client may have just created the schema.
+        // The server has reported a missing object, but the object may exist nevertheless: the error may have come from
+        // a standby, or another client may have just created the schema. So check the layout, and retry if it has the
+        // objects.
         let schema = &self.dialer.config.schema;
         let layout = Layout::parse(&self.query(Layout::query(schema)).await?)?;
         if !exists(layout) {
@@ -106,14 +110,15 @@ impl Dispatcher {
         self.status.session.server()
     }
 
-    /// Lets the worker finish its queue and close its connection. A later request starts another one.
+    /// Lets the main worker finish its queue and close its connection. A later request starts a new worker.
     pub(crate) fn close(&self) {
         lock(&self.main).take();
     }
 
     fn main(&self) -> Arc<Queue> {
         let mut main = lock(&self.main);
-        // A worker ends with its runtime.
+        // A worker stops when its tokio runtime shuts down. Discard the queue of such a worker, so that a new worker is
+        // started.
         main.take_if(|queue| queue.is_closed());
         Arc::clone(main.get_or_insert_with(|| self.start_worker(self.status.clone())))
     }
@@ -130,9 +135,11 @@ impl Dispatcher {
     }
 }
 
-async fn submit<T>(queue: Arc<Queue>, job: impl FnOnce(Reply<T>) -> Job) -> Result<T> {
+/// Queues a job, and waits for its result. `make_job` builds the job around the channel for that result.
+async fn submit<T>(queue: Arc<Queue>, make_job: impl FnOnce(Reply<T>) -> Job) -> Result<T> {
     let (reply, response) = oneshot::channel();
-    let _ = queue.send(Request { job: job(reply), scope: CallScope::current() });
+    let _ = queue.send(Request { job: make_job(reply), scope: CallScope::current() });
     let stopped = |_| Error::new(ErrorKind::Unavailable, "the runtime of the connection was shut down");
-    response.await.map_err(stopped)?.map_err(with_permission_hint)
+    let result = response.await.map_err(stopped)?;
+    result.map_err(with_permission_hint)
 }

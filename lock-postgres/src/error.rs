@@ -17,7 +17,7 @@ pub(crate) fn classify(error: tokio_postgres::Error) -> Error {
     };
     let code = response.code().code();
     if *response.code() == SqlState::ACTIVE_SQL_TRANSACTION {
-        // See `Statement::select`.
+        // A query from `Statement::select` fails with this code on any server other than the primary.
         return not_primary().with_source(error);
     }
     let kind = response_kind(response);
@@ -57,7 +57,8 @@ pub(crate) fn is_connection_limit(error: &Error) -> bool {
     ["(SQLSTATE 53300)", "no more connections allowed"].iter().any(|phrase| error.to_string().contains(phrase))
 }
 
-/// PgBouncer reports all its errors as protocol violations.
+/// Classifies a connection error by its message. The SQLSTATE does not help, because PgBouncer reports all its errors
+/// as protocol violations.
 fn pooler_error_kind(message: &str) -> ErrorKind {
     let contains = |phrases: &[&str]| phrases.iter().any(|phrase| message.contains(phrase));
     if contains(&["authentication failed", "no such user", "login rejected", "SSL required"]) {
@@ -79,6 +80,7 @@ pub(crate) fn classify_startup(error: tokio_postgres::Error) -> Error {
     match error.to_string().as_str() {
         "invalid configuration" => Error::new(ErrorKind::Denied, "the server requires a password"),
         "authentication error" => Error::new(ErrorKind::Denied, format!("authentication failed: {cause}")),
+        // The cause reads "server does not support TLS".
         "error performing TLS handshake" => Error::new(ErrorKind::Denied, format!("TLS is required, but the {cause}")),
         _ => match classify(error) {
             // The server has rejected a setting in `options`.
@@ -88,7 +90,7 @@ pub(crate) fn classify_startup(error: tokio_postgres::Error) -> Error {
     }
 }
 
-/// Returns the server's response, if the error is one.
+/// Returns the server's error response, if that response is the source of `error`.
 pub(crate) fn response(error: &Error) -> Option<&DbError> {
     error.source()?.downcast_ref::<tokio_postgres::Error>()?.as_db_error()
 }
@@ -119,7 +121,8 @@ pub(crate) fn invalid_response() -> Error {
     Error::new(ErrorKind::Unexpected, "invalid response from the server; check that the lock schema is unmodified")
 }
 
-/// Returns the value of a column. `Row::get` would panic if it has another type.
+/// Returns the value of a column, or an error if the row is missing or the column has an unexpected type. `Row::get`
+/// would panic on an unexpected type.
 pub(crate) fn column<'a, T: FromSql<'a>>(row: Option<&'a Row>, index: usize) -> Result<T> {
     row.ok_or_else(invalid_response)?.try_get(index).map_err(|error| invalid_response().with_source(error))
 }

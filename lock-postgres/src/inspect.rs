@@ -53,7 +53,8 @@ pub(crate) async fn list(
         "SELECT DISTINCT ON (name) {COLUMNS} FROM {schema}.lock_claims
          WHERE {IS_HELD} AND name >= $1 AND name < $2 AND name > $3 ORDER BY name, token LIMIT {PAGE_SIZE}"
     );
-    // UTF-8 never contains 0xff.
+    // UTF-8 never contains the byte 0xff, so the prefix followed by 0xff is an upper bound for all names with that
+    // prefix.
     let statement = || {
         Statement::select(&sql)
             .bind(prefix.as_bytes().to_vec(), Type::BYTEA)
@@ -91,20 +92,20 @@ fn parse_holders(rows: &[Row]) -> Result<Vec<Holder>> {
 /// Parses a row of [`COLUMNS`]. Returns `None` if it has no valid lock name.
 fn parse_holder(row: &Row) -> Result<Option<Holder>> {
     let row = Some(row);
-    let Ok(name) = str::from_utf8(column(row, 0)?) else { return Ok(None) };
-    let Ok(name) = name.parse() else { return Ok(None) };
+    let Ok(name_text) = str::from_utf8(column(row, 0)?) else { return Ok(None) };
+    let Ok(name) = name_text.parse() else { return Ok(None) };
     let owner: String = column(row, 1)?;
     let token: Option<i64> = column(row, 2)?;
     let is_shared: bool = column(row, 3)?;
     let remaining_seconds: f64 = column(row, 5)?;
-    let about: Option<&[u8]> = column(row, 4)?;
+    let about_bytes: Option<&[u8]> = column(row, 4)?;
 
     let mut holder = Holder::new(name, owner);
     holder.token = token.and_then(parse_token);
     holder.mode = if is_shared { Mode::Shared } else { Mode::Exclusive };
     holder.remaining = Duration::try_from_secs_f64(remaining_seconds.max(0.0)).ok();
-    if let Some(about) = about
-        && let Ok(about) = String::from_utf8_lossy(about).parse()
+    if let Some(bytes) = about_bytes
+        && let Ok(about) = String::from_utf8_lossy(bytes).parse()
     {
         holder = holder.with_about(&about);
     }

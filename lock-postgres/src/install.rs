@@ -14,12 +14,13 @@ use crate::schema_layout::Layout;
 use crate::session::Session;
 use crate::statement::Statement;
 
-/// How often a client that has only the first procedure checks whether it can use the second one.
+/// How often a client that calls the first procedure, `lock_execute_v1`, checks whether it can switch to the second
+/// procedure, `lock_execute_v2`.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(crate) struct Installer {
     schema: Schema,
-    is_permitted: bool,
+    is_creation_allowed: bool,
     state: Mutex<State>,
 }
 
@@ -29,20 +30,21 @@ pub(crate) struct State {
     pub(crate) procedure: Option<Procedure>,
     /// What this client has created.
     pub(crate) created: Vec<Part>,
+    /// The earliest time of the next check for the second procedure. `None` before the first check.
     next_upgrade: Option<Instant>,
 }
 
 impl Installer {
     pub(crate) fn new(config: &PostgresConfig) -> Self {
-        Self { schema: config.schema.clone(), is_permitted: config.creates_schema, state: Mutex::default() }
+        Self { schema: config.schema.clone(), is_creation_allowed: config.creates_schema, state: Mutex::default() }
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
     }
 
-    /// Calls the newest procedure with the parameters of `call`. Returns `None` if the schema does not exist and the
-    /// call does not create it.
+    /// Calls the newest procedure that the schema has, with the parameters of `call`. Returns `None` if the schema does
+    /// not exist and `call` is not one that creates it.
     pub(crate) async fn call(&self, session: &mut Session, mut call: Statement) -> Result<Option<Vec<Row>>> {
         let mut is_retry = false;
         loop {
@@ -50,6 +52,7 @@ impl Installer {
             call.sql = self.schema.call(procedure);
             match session.execute(&call).await {
                 Err(error) if is_undefined(&error) && is_retry => return Err(self.explain(session, &error).await),
+                // An object is missing. Forget the procedure, so that the retry reads the layout again.
                 Err(error) if is_undefined(&error) => self.state().procedure = None,
                 result => return result.map(Some),
             }
@@ -57,7 +60,8 @@ impl Installer {
         }
     }
 
-    /// Executes a statement that writes a watermark, after creating what it needs.
+    /// Executes a statement that writes a watermark. If the statement fails because objects are missing, creates them
+    /// and executes it again.
     pub(crate) async fn write_watermark(&self, session: &mut Session, statement: &Statement) -> Result<Vec<Row>> {
         match session.execute(statement).await {
             Err(error) if is_undefined(&error) => {}
@@ -76,8 +80,8 @@ impl Installer {
         }
     }
 
-    /// Returns the procedure to call, or `None` if the schema is missing. Creates or upgrades the schema first, if the
-    /// caller `may_create` it.
+    /// Returns the procedure to call, or `None` if the schema is missing. If `may_create` is `true`, first creates or
+    /// upgrades the schema as necessary.
     async fn procedure(&self, session: &mut Session, may_create: bool) -> Result<Option<Procedure>> {
         let State { procedure: known, next_upgrade, .. } = *self.state();
         let is_upgrade_due = may_create && next_upgrade.is_none_or(|next| next <= Instant::now());
@@ -92,8 +96,11 @@ impl Installer {
             if !may_create {
                 return Ok(Some(layout.procedure));
             }
-            let reason = "locking there can stop the replication; use the publisher, or another lock_schema=";
-            let message = format!("the tables in {} belong to a subscription, and {reason}", self.schema);
+            let message = format!(
+                "the tables in {} belong to a subscription, and locking there can stop the replication; use the \
+                 publisher, or another lock_schema=",
+                self.schema
+            );
             return Err(Error::new(ErrorKind::Denied, message));
         }
 
@@ -115,8 +122,8 @@ impl Installer {
     /// Creates a part of the schema, and returns the new layout.
     async fn create(&self, session: &mut Session, layout: Layout, part: Part) -> Result<Layout> {
         let created = self.try_create(session, layout, part).await;
-        // If clients race, the catalog's unique indexes make the others wait for the winner's transaction, and then
-        // fail. So an error counts only if the part is still missing.
+        // Several clients may try to create the part concurrently. The catalog's unique indexes then make the losers
+        // wait for the winner's transaction, and fail afterwards. So an error counts only if the part is still missing.
         let layout = self.layout(session).await?;
         let Err(error) = created else {
             self.state().created.push(part);
@@ -127,7 +134,8 @@ impl Installer {
                 Err(error.in_context(format_args!("cannot create the schema {}", self.schema)))
             }
             Part::Watermarks if !layout.has_watermarks => {
-                // The error has no source, because the general hint for a missing permission does not apply.
+                // The new error deliberately has no source. With the server's response as its source, it would get the
+                // general hint for a missing permission, which does not apply here.
                 let fix = "as an administrator, apply the output of `lockctl schema` from the line `-- Watermarks` on";
                 let message = format!("cannot add watermarks to the schema {}: {error}; {fix}", self.schema);
                 Err(Error::new(error.kind(), message))
@@ -138,19 +146,21 @@ impl Installer {
 
     async fn try_create(&self, session: &mut Session, layout: Layout, part: Part) -> Result<()> {
         let denied = |message: String| Err(Error::new(ErrorKind::Denied, message));
-        if !self.is_permitted {
+        if !self.is_creation_allowed {
             return denied("create_schema=false forbids it; restore it, or apply the SQL of `lockctl schema`".into());
         }
 
         let creates_tables = part != Part::SecondProcedure;
-        if creates_tables && let Some(publication) = session.execute(&layout.publications(&self.schema)).await?.first()
-        {
-            return denied(format!(
-                "the publication {:?} would include the new tables, and a subscriber that lacks them stops \
-                 replicating; apply the SQL of `lockctl schema` to each subscriber and then to this database, or keep \
-                 the locks in another database",
-                column::<&str>(Some(publication), 0)?,
-            ));
+        if creates_tables {
+            let publications = session.execute(&layout.publications(&self.schema)).await?;
+            if let Some(publication) = publications.first() {
+                return denied(format!(
+                    "the publication {:?} would include the new tables, and a subscriber that lacks them stops \
+                     replicating; apply the SQL of `lockctl schema` to each subscriber and then to this database, or \
+                     keep the locks in another database",
+                    column::<&str>(Some(publication), 0)?,
+                ));
+            }
         }
 
         // Even `CREATE SCHEMA IF NOT EXISTS` needs a permission on the database, so it is sent only if necessary.

@@ -19,16 +19,20 @@ use crate::statement::Statement;
 /// The channel on which `schema_v1.sql` sends notifications. The payload is an owner or a stripe.
 const CHANNEL: &str = "fencelock";
 
-/// How long the test notification may take after its commit.
+/// How long `connect` waits for its test notification, once the statement that sends it has committed.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often the connection is checked, and closed if there is no watch.
+/// How often the listener pings the server. If no watch is left at that time, it closes the connection instead.
 const PING_INTERVAL: Duration = Duration::from_secs(15);
 
+/// How long the listener waits before it reconnects after a connection has failed or ended.
 const RETRY_AFTER_FAILURE: Duration = Duration::from_secs(1);
+
+/// How long the listener waits before it reconnects after the test notification did not arrive.
 const RETRY_WITHOUT_DELIVERY: Duration = Duration::from_secs(300);
 
-/// How long the client does not listen after it has reached a connection limit. A holder may need the free slot.
+/// How long the listener stays disconnected after the client has reached a connection limit. Its connection would
+/// occupy a slot that a holder may need.
 const RETRY_AFTER_LIMIT: Duration = Duration::from_secs(300);
 
 pub(crate) struct Listener {
@@ -82,19 +86,22 @@ impl Listener {
         self.set_listening(false);
     }
 
-    /// Opens a connection, and returns it if a notification from the other connection arrives on it. Behind a pooler
-    /// in transaction mode, `LISTEN` succeeds and delivers nothing.
+    /// Opens a connection for listening, and tests it by sending a notification from the main connection. Returns
+    /// `None` if that notification does not arrive. The test is necessary because behind a pooler in transaction mode,
+    /// `LISTEN` succeeds but delivers nothing.
     pub(crate) async fn connect(&self) -> Result<Option<Receiver>> {
         if self.dispatcher.server().is_none() {
-            // Open the main connection first: if the server has room for only one, requests need it.
+            // Open the main connection first. If the server has room for only one connection, lock requests must get
+            // it.
             self.dispatcher.query(Statement::select("SELECT")).await?;
         }
         let (sender, notifications) = mpsc::unbounded_channel();
         let mut receiver = Receiver { connection: self.dialer.dial(Some(&sender)).await?, notifications };
         drop(sender);
 
-        // A pooler may hand the listening server connection to an application. The test channel is unique, so that the
-        // application receives nothing. The `UNLISTEN *` of the next test on that connection cleans up.
+        // A pooler may later hand this server connection to an application while the connection is still listening. The
+        // test uses a unique channel, so that such an application receives no notifications. The leftover `LISTEN` is
+        // removed by the `UNLISTEN *` of the next test on that server connection.
         let channel = format!("{CHANNEL}_{}", OwnerId::random());
         self.run_script(&mut receiver, format!("UNLISTEN *; LISTEN {channel}")).await?;
         self.dispatcher.query(Statement::select("SELECT pg_notify($1, '')").bind(channel.clone(), Type::TEXT)).await?;
@@ -108,6 +115,8 @@ impl Listener {
         Ok(Some(receiver))
     }
 
+    /// Keeps a connection listening until no watch is left. Gives up the connection for a while whenever the client
+    /// reaches a connection limit.
     async fn run(self: Arc<Self>) {
         let mut limit_reached = self.dialer.limit_reached.subscribe();
         loop {
@@ -140,18 +149,21 @@ impl Listener {
                 self.receive(receiver).await;
                 RETRY_AFTER_FAILURE
             }
+            // The test notification did not arrive.
             Ok(None) => RETRY_WITHOUT_DELIVERY,
             Err(_) => RETRY_AFTER_FAILURE,
         }
     }
 
-    /// Wakes the watches until the connection fails or is no longer needed, or requests go to another server.
+    /// Wakes the watches that each notification is for. Returns when the connection fails, when no watch is left, or
+    /// when the main connection has moved to another server.
     async fn receive(&self, mut receiver: Receiver) {
         let first_server = self.dispatcher.server();
         loop {
             let next_ping = Instant::now() + PING_INTERVAL;
-            while let Ok(notification) = timeout_at(next_ping, receiver.notifications.recv()).await {
-                let Some(notification) = notification else { return };
+            while let Ok(received) = timeout_at(next_ping, receiver.notifications.recv()).await {
+                // The channel ends when the connection closes.
+                let Some(notification) = received else { return };
                 if let Some(topic) = lock(&self.state).topics.get(notification.payload()) {
                     topic.send_replace(());
                 }
@@ -172,7 +184,10 @@ impl Listener {
     async fn run_script(&self, receiver: &mut Receiver, sql: String) -> Result<()> {
         let limit = self.dialer.timeouts.request();
         let response = timeout(limit, receiver.connection.execute(&Statement::script(sql), limit)).await;
-        response.map_err(|_| Error::new(ErrorKind::Unavailable, "no response to LISTEN"))?.map(drop)
+        match response {
+            Ok(result) => result.map(drop),
+            Err(_elapsed) => Err(Error::new(ErrorKind::Unavailable, "no response to LISTEN")),
+        }
     }
 
     fn set_listening(&self, is_listening: bool) {
@@ -185,8 +200,9 @@ impl Listener {
 }
 
 impl Receiver {
-    /// Waits for a notification on `channel`, and returns `false` if the connection closes first. A pooler can also
-    /// forward notifications for other clients, which prove nothing.
+    /// Waits for a notification on `channel`, and returns `false` if the connection closes first. Other channels are
+    /// ignored: a pooler can forward notifications that are meant for other clients, and those do not show that this
+    /// client's `LISTEN` works.
     async fn receives_on(&mut self, channel: &str) -> bool {
         while let Some(notification) = self.notifications.recv().await {
             if notification.channel() == channel {
@@ -205,7 +221,7 @@ impl Subscription<'_> {
 
     /// Waits for a notification, or until the result of [`is_listening`](Self::is_listening) is out of date.
     pub(crate) async fn changed(&mut self) {
-        // Neither fails while this subscription exists.
+        // The results are ignored, because neither channel can close while this subscription exists.
         tokio::select! {
             _ = self.notified.changed() => {}
             _ = self.is_listening.changed() => {}
@@ -216,7 +232,9 @@ impl Subscription<'_> {
 impl Drop for Subscription<'_> {
     fn drop(&mut self) {
         let mut state = lock(&self.listener.state);
-        // The receiver has to be dropped under the lock, or two concurrent drops could both keep the topic.
+        // The last subscription to a topic removes the topic. For that, `notified` has to be dropped while the mutex is
+        // held, so it is swapped for a placeholder here. Otherwise two concurrent drops could each see the other's
+        // receiver, and neither would remove the topic.
         let (_, placeholder) = watch::channel(());
         drop(std::mem::replace(&mut self.notified, placeholder));
         if state.topics.get(&self.topic).is_some_and(watch::Sender::is_closed) {

@@ -12,7 +12,8 @@ use crate::statement::{RESEND_AFTER, Statement, timeout_setting};
 /// The number of stripes over which the names are spread. Each stripe is a row of `lock_stripes`.
 const STRIPES: u32 = 1024;
 
-/// The shortest delay before a request is resent, however short its TTL is. Resending sooner would mostly add load.
+/// The minimum delay before a request is resent, no matter how short its TTL is. Resending sooner would mostly add
+/// load.
 const MIN_RESEND_AFTER: Duration = Duration::from_millis(100);
 
 /// One operation on one lock.
@@ -43,7 +44,8 @@ pub(crate) enum Event {
     Vacancy,
     /// The claim's grant is gone.
     Loss,
-    /// The first holder is not the operation's owner. An empty owner stands for a free lock.
+    /// The lock's first holder differs from the holder that the observer last saw. The operation's `owner` names the
+    /// holder that was last seen, and is empty if the observer saw a free lock.
     Holder,
 }
 
@@ -51,7 +53,7 @@ pub(crate) struct Outcome {
     pub(crate) status: Status,
     pub(crate) token: Option<FencingToken>,
     pub(crate) remaining: Duration,
-    /// The claim's position in the queue, or 0.
+    /// The number that orders the claim in the queue, or 0 if the claim is not queued.
     pub(crate) ticket: i64,
     /// Whether a copy of the operation may have been executed before, or may be executed later.
     pub(crate) was_resent: bool,
@@ -63,12 +65,13 @@ pub(crate) enum Status {
     Succeeded,
     AlreadyReleased,
     TokensExhausted,
-    /// An extension was skipped, and has to be sent again.
+    /// The procedure has skipped an extension because another transaction had locked its row. The extension has to be
+    /// sent again.
     RowIsLocked,
 }
 
-/// Returns the stripe of a name. This is a part of the stored format: clients that differ here have no mutual
-/// exclusion.
+/// Returns the stripe of a name. The mapping is a part of the stored format: two clients that map a name to different
+/// stripes have no mutual exclusion.
 pub(crate) fn stripe(name: &LockName) -> i32 {
     static CRC: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
     (CRC.checksum(name.as_str().as_bytes()) % STRIPES).cast_signed()
@@ -105,15 +108,17 @@ impl Operation {
 
     /// Returns the outcome in a database without the schema, where every lock is free.
     pub(crate) fn outcome_without_schema(&self) -> Outcome {
-        // Each watched event has occurred, except for an observer that has already seen the lock free.
+        // For a free lock, the event of every watch has occurred, with one exception: an observer that has already seen
+        // the lock free is still waiting for a change. Such an observer has an empty owner.
         let has_occurred = matches!(self.action, Action::Watch { .. }) && !self.owner.is_empty();
         let status = if has_occurred { Status::Succeeded } else { Status::Refused };
         Outcome { status, token: None, remaining: Duration::ZERO, ticket: 0, was_resent: false }
     }
 }
 
-/// Returns the parameters of the call that executes `operations`, which must be sorted by stripe to prevent deadlocks.
-/// With `sweep`, the call also deletes expired rows. `timeout` limits each wait for another transaction.
+/// Returns the procedure call that executes `operations`, with its parameters but without its SQL. The operations must
+/// be sorted by stripe to prevent deadlocks. With `sweep`, the call also deletes expired rows. `timeout` limits each
+/// wait for another transaction.
 pub(crate) fn call(operations: &[Operation], sweep: bool, timeout: Duration) -> Statement {
     let resend_after = operations.iter().map(Operation::resend_after).min().unwrap_or(RESEND_AFTER);
     let creates_schema = operations.iter().any(Operation::creates_schema);
@@ -137,7 +142,8 @@ fn array<T>(operations: &[Operation], element: impl Fn(&Operation) -> T) -> Vec<
     operations.iter().map(element).collect()
 }
 
-/// Decodes the response to a call of `count` operations, which is one array with four numbers for each of them.
+/// Decodes the response to a call of `count` operations. The response is one array, with four numbers for each
+/// operation.
 pub(crate) fn outcomes(rows: &[Row], count: usize, was_resent: bool) -> Result<Vec<Outcome>> {
     let numbers: Vec<i64> = column(rows.first(), 0)?;
     let (results, remainder) = numbers.as_chunks();
@@ -167,7 +173,8 @@ pub(crate) fn parse_token(number: i64) -> Option<FencingToken> {
     FencingToken::new(number).ok()
 }
 
-/// The arguments of the procedure. Those that an action does not have are false, zero or empty.
+/// These methods return the procedure's arguments for an action. An argument that does not apply to the action is
+/// false, zero or empty.
 impl Action {
     fn kind(&self) -> &'static str {
         match self {
@@ -179,6 +186,7 @@ impl Action {
         }
     }
 
+    /// Returns the action's element of the argument `_flags`, whose meaning depends on the action.
     fn flag(&self) -> bool {
         match *self {
             Self::Acquire { may_queue, .. } => may_queue,

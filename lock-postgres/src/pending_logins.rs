@@ -1,8 +1,8 @@
-//! Limits how often the retries of a slow connect duplicate its login.
+//! Limits the duplicate logins that arise when a slow attempt to connect is retried.
 //!
-//! A retry helps if a stream is on a dead path. If the server is only slow, a retry costs another server process and
-//! another authentication. The protocol cannot distinguish the two cases, so a pending login is duplicated only once,
-//! and only after a long wait.
+//! A retry helps if the first stream is on a dead network path. If the server is merely slow, a retry only costs it
+//! another process and another authentication. The client cannot distinguish the two cases, so it duplicates a pending
+//! login only once, and only after a long wait.
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use lock_core::internal::lock;
 use lock_net::StreamStatus;
 use tokio::time::Instant;
 
-/// How long a login to which the server has responded counts as merely slow. After that time it may be stuck.
+/// How long a login counts as merely slow, measured from when its stream was opened. After that time it may be stuck.
 const SLOW: Duration = Duration::from_millis(3500);
 
-/// The streams that one connect and its concurrent retries have opened, in order.
+/// The streams that an attempt to connect and its concurrent retries have opened, oldest first.
 pub(crate) struct PendingLogins<T> {
     streams: Mutex<Vec<OpenedStream<T>>>,
 }
@@ -36,10 +36,15 @@ impl<T: PartialEq> PendingLogins<T> {
     /// Returns whether another stream may be opened to `target`.
     pub(crate) fn allows(&self, target: &T) -> bool {
         let streams = lock(&self.streams);
-        let mut logins = streams.iter().filter(|stream| stream.target == *target && stream.status.has_received());
-        let Some(pending) = logins.find(|stream| !stream.status.is_closed()) else { return true };
-        // Any later login is a duplicate of the pending one, even if it has been closed.
-        let has_duplicate = logins.next().is_some();
-        pending.opened_at.elapsed() >= SLOW && !has_duplicate
+        // A stream counts as a login only once the server has responded on it.
+        let is_login = |stream: &OpenedStream<T>| stream.target == *target && stream.status.has_received();
+        let is_pending_login = |stream: &OpenedStream<T>| is_login(stream) && !stream.status.is_closed();
+        let Some(pending_index) = streams.iter().position(is_pending_login) else { return true };
+
+        // Any later login is a duplicate of the pending one, even if the later login's stream has been closed.
+        let later_streams = &streams[pending_index + 1..];
+        let has_duplicate = later_streams.iter().any(is_login);
+        let may_be_stuck = streams[pending_index].opened_at.elapsed() >= SLOW;
+        may_be_stuck && !has_duplicate
     }
 }

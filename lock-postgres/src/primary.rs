@@ -9,10 +9,12 @@ use crate::connection::Connection;
 use crate::error::column;
 use crate::statement::Statement;
 
-/// The start of the error for a promoted standby whose old primary can still commit.
+/// The first words of the error that reports two primaries: a standby was promoted, but the old primary can still
+/// commit.
 pub(crate) const TWO_PRIMARIES: &str = "several servers accept writes";
 
-/// The columns of a [`Candidate`]. Without `pg_read_all_stats`, `sync_state` is NULL.
+/// Selects the fields of a [`Candidate`]. For a role without `pg_read_all_stats`, `sync_state` is NULL, and the query
+/// then assumes that the standby is synchronous.
 const CANDIDATE: &str = "
     SELECT system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8),
         current_setting('synchronous_standby_names') = ''
@@ -21,10 +23,11 @@ const CANDIDATE: &str = "
 
 /// A server that accepts writes.
 struct Candidate {
+    /// The system identifier, which a primary shares with its standbys.
     cluster: i64,
-    /// Eight hexadecimal digits. Each promotion increases it.
+    /// The timeline ID, as eight hexadecimal digits. Each promotion increases it.
     timeline: String,
-    /// `false` if it certainly waits for a synchronous standby that it does not have.
+    /// `false` only if the server's commits certainly block, because it requires a synchronous standby and has none.
     can_commit: bool,
 }
 
@@ -34,10 +37,12 @@ impl Candidate {
     }
 }
 
-/// Returns the connection to the server that was promoted last. Among equals, as with two poolers for one server, and
-/// among unrelated servers, the first wins.
+/// Returns the connection to the server that was promoted last. If the servers cannot be ordered in that way, returns
+/// the first connection. That happens when two poolers lead to the same server, or when the servers belong to unrelated
+/// clusters.
 ///
-/// Fails if an earlier primary can still commit. It may have holders that the promoted server does not know of.
+/// Fails if an earlier primary can still commit, because that server may have holders that the promoted server does not
+/// know of.
 pub(crate) async fn choose(mut writable: Vec<Connection>, limit: Duration) -> Result<Connection> {
     if writable.len() == 1 {
         return Ok(writable.remove(0));
@@ -46,7 +51,7 @@ pub(crate) async fn choose(mut writable: Vec<Connection>, limit: Duration) -> Re
     let Ok(responses) = timeout(limit, join_all(requests)).await else {
         return Err(Error::new(ErrorKind::Unavailable, "no response from one of the primaries"));
     };
-    // Some services do not have the functions that the query calls.
+    // Some services lack the functions that the query calls. The servers cannot be compared then, so use the first one.
     let Ok(candidates) = responses.into_iter().collect::<Result<Vec<_>>>() else { return Ok(writable.remove(0)) };
 
     let mut chosen = 0;

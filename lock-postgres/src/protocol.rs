@@ -5,15 +5,16 @@ use crate::dispatcher::Dispatcher;
 use crate::error::invalid_response;
 use crate::operation::{Action, Operation, Outcome, Status};
 
-/// The suffix of the place of a claim whose acquire request was resent. The other copy may still be in flight.
+/// Appended to a claim's place if its acquire request was resent. One copy of the request may still be in flight, so
+/// the claim's release has to leave a tombstone that rejects that copy.
 const RESENT: &str = " resent";
 
 fn was_resent(claim: &Claim) -> bool {
     claim.place.as_ref().is_some_and(|place| place.as_bytes().ends_with(RESENT.as_bytes()))
 }
 
-/// Returns a place that records the claim's ticket, and whether its release needs a tombstone. The core releases a
-/// claim that has a place, and restarts its watch when the place changes.
+/// Returns the claim's new place, which records its ticket and whether its release needs a tombstone. A place has two
+/// effects in lock-core: a claim that has a place is released, and its watch is restarted when the place changes.
 fn place(claim: &Claim, outcome: &Outcome) -> Option<Place> {
     let ticket = outcome.ticket;
     if outcome.was_resent || was_resent(claim) {
@@ -69,13 +70,15 @@ pub(crate) async fn release(dispatcher: &Dispatcher, claim: &Claim) -> Result<Re
     let action = Action::Release { needs_tombstone: claim.unsure || was_resent(claim) };
     let outcome = dispatcher.execute(Operation::of(claim, action)).await?;
     match release_result(&outcome) {
-        // For a claim that was never granted the lock, the lost response does not matter.
+        // The error means that the first response was lost. That does not matter for a claim that was never granted the
+        // lock.
         Err(_) if claim.token.is_none() => Ok(Release::NotHeld),
         result => result,
     }
 }
 
-/// Interprets a release or force-release. If it was resent and found no grant, the other copy may have removed one.
+/// Interprets the outcome of a release or force-release. If the request was resent and found no grant, the other copy
+/// may have removed the grant. The result is then unknown, so this returns an error.
 pub(crate) fn release_result(outcome: &Outcome) -> Result<Release> {
     match outcome.status {
         Status::Succeeded => Ok(Release::Released),

@@ -20,7 +20,8 @@ pub(crate) enum Part {
     SecondProcedure,
 }
 
-/// The procedures that execute lock operations. They have the same parameters, and clients of both exclude each other.
+/// The procedures that execute lock operations. Both have the same parameters, and mutual exclusion holds between
+/// clients that call different ones.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Procedure {
     /// `lock_execute_v1`
@@ -36,12 +37,13 @@ pub(crate) struct Schema(String);
 impl Schema {
     pub(crate) const DEFAULT: &str = "fencelock";
 
-    /// The version that `schema_v1.sql` defines. This client also works with a later version that keeps its objects.
+    /// The schema version that `schema_v1.sql` defines. This client also works with a later version, provided that the
+    /// objects of this version still exist in it.
     pub(crate) const VERSION: i32 = 1;
 
     pub(crate) fn new(name: &str) -> Result<Self> {
         let has_valid_length = (1..=MAX_NAME_BYTES).contains(&name.len());
-        // The prefix is reserved. For example, `pg_temp` is a different schema in each session.
+        // PostgreSQL reserves the prefix `pg_`. For example, `pg_temp` is a different schema in each session.
         if !has_valid_length || name.contains(char::is_control) || name.starts_with("pg_") {
             let message = "invalid schema: expected 1 to 63 bytes, without control characters or the prefix pg_";
             return Err(Error::new(ErrorKind::InvalidConfig, message));

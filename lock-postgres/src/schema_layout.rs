@@ -7,7 +7,8 @@ use crate::error::column;
 use crate::schema::{Procedure, Schema};
 use crate::statement::Statement;
 
-/// Needs no permission, and has one row even without the schema.
+/// Selects the data for a `Layout`. The query needs no permission, and returns one row even if the schema does not
+/// exist.
 const QUERY: &str = "
     SELECT n.oid IS NOT NULL,
         EXISTS (
@@ -28,7 +29,7 @@ const QUERY: &str = "
         )
     FROM (SELECT) AS always LEFT JOIN pg_namespace AS n ON nspname = $1";
 
-// One routine of each part of the schema, which shows whether that part exists.
+// Each constant names one routine from a part of the schema. If the routine exists, so does its part.
 const LOCKS_ROUTINE: &str = "lock_schema_version";
 const WATERMARKS_ROUTINE: &str = "lock_write_watermark_v1";
 const SECOND_PROCEDURE: &str = "lock_execute_v2";
@@ -38,8 +39,8 @@ pub(crate) struct Layout {
     pub(crate) has_schema: bool,
     pub(crate) has_locks: bool,
     pub(crate) has_watermarks: bool,
-    /// Whether the schema has only the first procedure, and the role may add the second one. The role has to own
-    /// the first procedure, because other roles will execute the new one.
+    /// Whether the schema has only the first procedure, and the client's role may add the second one. Only the owner of
+    /// the first procedure may do so, because other roles will execute the procedure that it adds.
     pub(crate) can_upgrade: bool,
     /// Whether logical replication writes to the lock tables.
     pub(crate) is_subscribed: bool,
@@ -74,9 +75,9 @@ impl Layout {
 
     /// Returns a query for the names of the publications that would include a new table in `schema`.
     pub(crate) fn publications(&self, schema: &Schema) -> Statement {
-        let by_schema = "
+        let schema_publications = "
             SELECT pnpubid FROM pg_publication_namespace JOIN pg_namespace AS n ON n.oid = pnnspid WHERE nspname = $1";
-        let by_schema = if self.can_publish_schemas { by_schema } else { "NULL" };
+        let by_schema = if self.can_publish_schemas { schema_publications } else { "NULL" };
         let sql = format!("SELECT pubname::text FROM pg_publication WHERE puballtables OR oid IN ({by_schema})");
         Statement::select(&sql).bind(schema.name().to_owned(), Type::TEXT)
     }

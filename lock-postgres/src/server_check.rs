@@ -1,4 +1,5 @@
-//! The first query of each connection: checks the server's version, that it is the primary, and whether it is pooled.
+//! The first query of each connection. It checks that the server's version is supported and that the server is the
+//! primary, and it detects a pooler.
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -39,10 +40,11 @@ pub(crate) async fn check_server(
         return Err(not_primary());
     }
 
-    // Behind a pooler, the server has a connection with other addresses.
+    // The connection is direct if the server sees the same two addresses as the client's socket. Behind a pooler, the
+    // server sees the addresses of the pooler's connection instead.
     let client = ReportedAddress::read(row, 3)?;
     let server = ReportedAddress::read(row, 5)?;
-    connection.is_direct = addresses.is_some_and(|[local, remote]| client.is(local) && server.is(remote));
+    connection.is_direct = addresses.is_some_and(|[local, remote]| client.matches(local) && server.matches(remote));
 
     let waits_for_standby: bool = column(row, 2)?;
     if waits_for_standby {
@@ -63,7 +65,7 @@ impl ReportedAddress {
         Ok(Self { ip: column(row, first_column)?, port: column(row, first_column + 1)? })
     }
 
-    fn is(&self, address: SocketAddr) -> bool {
+    fn matches(&self, address: SocketAddr) -> bool {
         self.ip == Some(address.ip()) && self.port == Some(i32::from(address.port()))
     }
 }

@@ -1,4 +1,4 @@
-//! Executes statements on one connection, and replaces it when it fails or stalls.
+//! Executes statements on one connection, and replaces the connection when it fails or stalls.
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -29,7 +29,8 @@ pub(crate) struct Session {
 #[derive(Clone, Default)]
 pub(crate) struct SessionStatus {
     connection: Arc<Mutex<Option<Peer>>>,
-    /// Whether new connections are logged. Those of a spare session would look like reconnects.
+    /// Whether new connections are logged. The spare worker's session does not log them, because they would look like
+    /// reconnects.
     is_logged: bool,
 }
 
@@ -42,6 +43,7 @@ struct Peer {
 struct Completed {
     result: Result<Vec<Row>>,
     connection: Connection,
+    /// Whether the result comes from a resent copy of the statement, rather than from the original.
     is_copy: bool,
 }
 
@@ -69,12 +71,14 @@ impl Session {
         Self { dialer, connection: None, status, resends: AtomicU64::new(0) }
     }
 
-    /// Returns how many statements were sent twice. The other copy may have been executed, or may be executed later.
+    /// Returns how many times a statement was resent. After a resend, the copy whose response was not used may have
+    /// been executed too, or may be executed later.
     pub(crate) fn resends(&self) -> u64 {
         self.resends.load(Ordering::Relaxed)
     }
 
-    /// Notes that the last statement has waited for its commit, so that a later one may take as long.
+    /// Records that the last statement has waited for its commit. A later statement may then take equally long before
+    /// it counts as overdue.
     pub(crate) fn record_commit(&mut self) {
         if let Some(connection) = &mut self.connection {
             connection.commit_latency = connection.latency;
@@ -104,11 +108,12 @@ impl Session {
         }
     }
 
-    /// Executes a statement. If the connection fails or the response is overdue, sends a copy over a new connection,
-    /// and keeps the connection that responds first.
+    /// Executes a statement. If the connection fails or the response is overdue, sends a copy of the statement over a
+    /// new connection, and keeps the connection that responds first.
     ///
-    /// Most statements get one such round, which lasts for the request timeout. An extension waits longer for its
-    /// response, and sends a new copy in each round.
+    /// This race between the original and a copy is called a round, and lasts for at most the request timeout. Most
+    /// statements get one round. An extension waits longer for its response, so it can get several rounds, each with a
+    /// new copy.
     pub(crate) async fn execute(&mut self, statement: &Statement) -> Result<Vec<Row>> {
         let first = self.take_connection().await?;
         let server = Arc::clone(&first.server);
@@ -130,7 +135,7 @@ impl Session {
                 }
             }
         };
-        // `None` stands for either timeout.
+        // The response is `None` if the last round has timed out, or if the overall limit has elapsed.
         let response = timeout(limit, rounds).await.unwrap_or(None);
 
         let result = match response {
@@ -142,6 +147,7 @@ impl Session {
                 self.connection = Some(connection);
                 result
             }
+            // Both the original and the copy have failed. Report the earlier error.
             Some(Err(mut errors)) => Err(errors.swap_remove(0).with_possible_effect()),
             None => {
                 let message = format!("{}: no response within {limit:?}", context(&server));
@@ -153,7 +159,8 @@ impl Session {
     }
 }
 
-/// Sends a statement. Fails only if the connection has become unusable, so that a copy may still succeed.
+/// Sends a statement. Returns `Err` only if the connection has become unusable, in which case a copy on another
+/// connection may still succeed. Any other error is final, and is returned inside `Completed`.
 async fn send(mut connection: Connection, statement: &Statement, limit: Duration) -> Result<Completed> {
     let result = connection.execute(statement, limit).await;
     match result.map_err(|error| error.in_context(context(&connection.server))) {
@@ -168,7 +175,8 @@ async fn send_copy(dialer: &Dialer, resends: &AtomicU64, statement: &Statement, 
     resends.fetch_add(1, Ordering::Relaxed);
     let Completed { result, connection, .. } = send(connection, statement, limit).await?;
     match result {
-        // The copy may have failed only because it waited for the original.
+        // The copy may have failed only because it waited for the original's transaction. So this error is not final,
+        // and the original may still succeed.
         Err(error) if error.is_retryable() => Err(error),
         result => Ok(Completed { result, connection, is_copy: true }),
     }

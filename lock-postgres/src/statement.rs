@@ -3,7 +3,8 @@ use std::time::Duration;
 
 use tokio_postgres::types::{ToSql, Type};
 
-/// How long a response may take beyond the usual latency before the statement is resent, unless a TTL requires less.
+/// How much longer than the usual latency a response may take before the statement is resent. An operation with a short
+/// TTL uses a shorter delay.
 pub(crate) const RESEND_AFTER: Duration = Duration::from_millis(500);
 
 /// SQL and its parameters. It may be resent, so it must be safe to execute twice.
@@ -12,7 +13,7 @@ pub(crate) struct Statement {
     pub(crate) parameters: Vec<Parameter>,
     /// Whether the SQL has several statements, which run in one transaction and return nothing.
     pub(crate) is_script: bool,
-    /// Whether the objects that it needs are created if they are missing.
+    /// Whether the client creates the database objects that the statement needs, if they are missing.
     pub(crate) creates_schema: bool,
     /// Whether it is sent often enough to be prepared.
     pub(crate) is_frequent: bool,
@@ -42,7 +43,8 @@ impl Statement {
         }
     }
 
-    /// Returns a query that only the primary can execute. Elsewhere it fails with SQLSTATE 25001.
+    /// Returns a query that only the primary can execute. The query switches its transaction to read-write, which fails
+    /// on any other server with SQLSTATE 25001.
     pub(crate) fn select(query: &str) -> Self {
         Self::routed(query, "(SELECT set_config('transaction_read_only', 'off', true)) IS NOT NULL")
     }
@@ -52,8 +54,9 @@ impl Statement {
         Self::routed(query, "true")
     }
 
-    /// Poolers send a query with a locking clause to the primary. The clause does not apply to a `WITH` query, so it
-    /// locks nothing and needs no permission.
+    /// Wraps `query` so that poolers route it to the primary, which they do for any query with a locking clause such as
+    /// `FOR SHARE`. The clause does not apply to the rows of a `WITH` query, so here it locks nothing and needs no
+    /// permission.
     fn routed(query: &str, condition: &str) -> Self {
         Self::new(format!("WITH found AS ({query}) SELECT * FROM found WHERE {condition} FOR SHARE"))
     }
@@ -69,7 +72,7 @@ impl Statement {
     }
 }
 
-/// Formats a timeout as the value of `lock_timeout`, for which 0 would mean no limit.
+/// Formats a timeout as a value for `lock_timeout`. The value is at least 1 ms, because 0 would mean no limit.
 pub(crate) fn timeout_setting(timeout: Duration) -> String {
     let millis = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
     millis.max(1).to_string()

@@ -1,4 +1,4 @@
-//! libpq's TLS modes, on the TLS of `lock-net`.
+//! Implements libpq's TLS modes with the TLS client of `lock-net`.
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 
@@ -19,9 +19,10 @@ pub(crate) struct TlsPolicy {
     /// `None` means `prefer`, unless the environment sets it.
     pub(crate) channel_binding: Option<ChannelBinding>,
     pub(crate) negotiation: SslNegotiation,
-    /// Whether the configuration sets the mode, so that the environment does not.
+    /// Whether the configuration sets the TLS mode. If so, environment variables do not change the mode.
     pub(crate) has_mode: bool,
-    /// Whether the configuration decides which certificates are trusted, so that the environment does not.
+    /// Whether the configuration decides which certificates are trusted. If so, environment variables do not change
+    /// them.
     pub(crate) has_roots: bool,
 }
 
@@ -74,7 +75,8 @@ impl TlsPolicy {
         self.settings.as_ref()?.ca()
     }
 
-    /// Returns this policy with mandatory TLS of this `security`. Without `ca`, it trusts the system's roots.
+    /// Returns a copy of this policy that requires TLS at the level `security`. If `ca` is `None`, the new policy
+    /// trusts the system's root certificates.
     pub(crate) fn requiring(&self, security: Security, ca: Option<PathBuf>) -> Self {
         let old = self.settings.clone().unwrap_or_default();
         let mut tls = Tls::new();

@@ -1,4 +1,5 @@
-//! The statements that read or raise many watermarks in one request. The procedure takes only one name.
+//! The statements that read or raise many watermarks in one request. They do not call the procedure
+//! `lock_write_watermark_v1`, because it takes only one name.
 use std::collections::HashMap;
 
 use lock_core::{LockName, Result};
@@ -9,8 +10,8 @@ use crate::dial::Dialer;
 use crate::error::{column, invalid_response};
 use crate::statement::{Statement, timeout_setting};
 
-/// The same settings for the transaction as in `lock_write_watermark_v1`. A statement cannot change its isolation
-/// level, so it can fail with a serialization error.
+/// Applies the same transaction settings as `lock_write_watermark_v1`, except for the isolation level. Unlike a
+/// procedure, a plain statement cannot change that level, so a batch can fail with a serialization error.
 const SETTINGS: &str = "
     SELECT set_config('client_min_messages', 'warning', true), set_config('lock_timeout', $3, true),
         CASE WHEN current_setting('synchronous_commit') NOT IN ('on', 'remote_apply')
@@ -18,7 +19,7 @@ const SETTINGS: &str = "
 
 pub(crate) struct Raise {
     pub(crate) name: LockName,
-    /// 0 for a read.
+    /// The value to raise the watermark to, or 0 to only read it.
     pub(crate) to: u64,
 }
 
@@ -36,7 +37,8 @@ pub(crate) fn statement(dialer: &Dialer, raises: &[Raise]) -> Statement {
         Statement::select(&format!("SELECT name, value FROM {table} WHERE name = ANY ($1)"))
             .bind(names, Type::BYTEA_ARRAY)
     } else {
-        // A WITH query with volatile functions is always evaluated in full. The order prevents deadlocks.
+        // A WITH query that calls volatile functions is always evaluated in full, so the settings take effect although
+        // their columns are unused. Writing the rows in the order of their names prevents deadlocks.
         let sql = format!(
             "WITH settings AS ({SETTINGS}) INSERT INTO {table} AS stored
             SELECT name, max(value) FROM unnest($1, $2) AS raise (name, value), settings

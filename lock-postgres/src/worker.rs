@@ -1,5 +1,5 @@
-//! Sends the requests of all tasks over one session. Operations that arrive during a request share the next one, and
-//! so share its commit.
+//! Sends the requests of all tasks over one session. Operations that arrive while a request is in flight are batched
+//! into the next request, and so share one commit.
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,8 @@ use crate::session::{Session, SessionStatus};
 use crate::statement::Statement;
 use crate::watermark_batch::{self, Raise};
 
-/// The maximum number of operations in one transaction, which blocks other clients on their stripes until it commits.
+/// The maximum number of operations in one transaction. It is limited because a transaction blocks other clients on all
+/// its stripes until it commits.
 const MAX_BATCH: usize = 256;
 
 /// How often a client that acquires locks deletes expired rows.
@@ -25,7 +26,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) type Reply<T> = oneshot::Sender<Result<T>>;
 
-/// The queue of a worker. Once it is dropped, the worker finishes its jobs and closes its connection.
+/// The queue of a worker. Once the queue is dropped, the worker finishes its jobs and closes its connection.
 pub(crate) type Queue = mpsc::UnboundedSender<Request>;
 
 pub(crate) struct Request {
@@ -57,7 +58,8 @@ enum Turn {
 #[derive(Clone, Default)]
 pub(crate) struct WorkerStatus {
     pub(crate) session: SessionStatus,
-    /// Whether a request is in flight that is not for extensions. It may be waiting for other clients.
+    /// Whether the worker is executing anything other than a batch of extensions. Such a request may be waiting for
+    /// other clients' transactions.
     pub(crate) is_busy: watch::Sender<bool>,
 }
 
@@ -114,7 +116,7 @@ impl Worker {
                 self.push(request);
             }
 
-            // Connecting comes first, so that a job that is cancelled meanwhile is not sent.
+            // Connect before choosing the jobs, so that a job that is cancelled during the connect is not sent.
             let connected = self.session.connect().await;
             while let Ok(request) = queue.try_recv() {
                 self.push(request);
@@ -127,8 +129,9 @@ impl Worker {
             }
 
             let turn = self.turn_after(previous_turn);
-            // Jobs that have waited for the extensions get a double batch. Otherwise a few held locks would cost a
-            // distant client half of its throughput.
+            // Jobs that have waited for a batch of extensions get a batch of twice the size. Otherwise the extensions
+            // of a few held locks could take every second round trip, and halve the throughput of a client with a high
+            // latency.
             let has_waited = previous_turn == Turn::Extensions && turn == Turn::Others;
             let max_batch = if has_waited { 2 * MAX_BATCH } else { MAX_BATCH };
             self.set_busy(turn == Turn::Others);
@@ -152,7 +155,8 @@ impl Worker {
         }
     }
 
-    /// Only a change wakes the overdue extensions, of which there can be thousands.
+    /// Updates `is_busy`, and notifies its receivers only if the value changes. The receivers are the overdue
+    /// extensions, of which there can be thousands.
     fn set_busy(&self, is_busy: bool) {
         self.is_busy.send_if_modified(|current| {
             let has_changed = *current != is_busy;
@@ -166,7 +170,10 @@ impl Worker {
         if is_extension { self.extensions.push_back(request) } else { self.others.push_back(request) }
     }
 
-    /// Sends the first query, the operations up to the next query, or all reads or all writes of watermarks.
+    /// Sends one request. The job at the front of this turn's queue decides what the request contains.
+    ///
+    /// A query is sent alone. An operation is batched with the other operations up to the next query. A watermark read
+    /// is batched with the other watermark reads, and a watermark write with the other writes.
     async fn send_next(&mut self, turn: Turn, max_batch: usize) {
         let jobs = match turn {
             Turn::Extensions => &mut self.extensions,
@@ -178,7 +185,8 @@ impl Worker {
         }
 
         let mut batch = Vec::new();
-        // Operations may overtake watermarks. These are set aside, and then return to the front of the queue.
+        // Operations may overtake watermark jobs. The watermark jobs are set aside here, and are put back at the front
+        // of the queue afterwards.
         let mut watermarks = Vec::new();
         while batch.len() < max_batch
             && let Some(Request { job, scope }) = jobs.pop_front()
@@ -208,6 +216,8 @@ impl Worker {
         }
     }
 
+    /// Sends a batch of the queued watermark reads if `is_read` is `true`, and otherwise a batch of the queued writes.
+    /// All other jobs stay in the queue.
     async fn send_watermarks(&mut self, is_read: bool) {
         let mut raises = Vec::new();
         let mut replies = Vec::new();
@@ -261,9 +271,11 @@ impl Worker {
         };
 
         for ((operation, reply), outcome) in operations.into_iter().zip(replies).zip(outcomes) {
+            // The server always waits for the commit of a grant or an extension.
             if outcome.status == Status::Succeeded && (operation.is_acquire() || operation.is_extension()) {
                 self.session.record_commit();
             }
+            // The procedure skips an extension whose row is locked. Queue such an extension again.
             if outcome.status == Status::RowIsLocked {
                 self.extensions.push_back(Request { job: Job::Operation(operation, reply), scope: scope.clone() });
             } else {
@@ -273,18 +285,19 @@ impl Worker {
     }
 
     async fn execute(&mut self, operations: &[Operation]) -> Result<Vec<Outcome>> {
-        let sweep = Instant::now() >= self.next_sweep && operations.iter().any(Operation::is_acquire);
-        if sweep {
+        let should_sweep = Instant::now() >= self.next_sweep && operations.iter().any(Operation::is_acquire);
+        if should_sweep {
             self.next_sweep = Instant::now() + SWEEP_INTERVAL;
         }
 
         let resends_before = self.session.resends();
-        let statement = call(operations, sweep, self.dialer.timeouts.request());
+        let statement = call(operations, should_sweep, self.dialer.timeouts.request());
         let response = self.installer.call(&mut self.session, statement).await;
         let was_resent = self.session.resends() != resends_before;
 
         let result = match response {
             Ok(Some(rows)) => outcomes(&rows, operations.len(), was_resent),
+            // The schema does not exist, and none of the operations creates it.
             Ok(None) => Ok(operations.iter().map(Operation::outcome_without_schema).collect()),
             Err(error) => Err(error),
         };

@@ -18,7 +18,8 @@ pub(crate) struct Environment {
     pub(crate) tls: Result<TlsPolicy>,
     /// The variables that have made the policy stricter.
     applied: Vec<&'static str>,
-    /// The variables that may demand more than the policy, and why they do not apply.
+    /// One message for each variable that was not applied although it may demand more security than the policy has. The
+    /// message says why the variable was not applied.
     ignored: Vec<&'static str>,
     /// Where libpq would look for a password.
     password_sources: Vec<&'static str>,
@@ -42,7 +43,8 @@ impl Environment {
         environment
     }
 
-    /// As in libpq, an option in the URL overrides its variable.
+    /// Returns the configured TLS policy with the variables applied. As in libpq, an option in the URL overrides the
+    /// corresponding variable.
     fn apply(&mut self, config: &PostgresConfig, variables: &Variables<'_>) -> Result<TlsPolicy> {
         let mut policy =
             if config.has_tcp() { self.raise_security(&config.tls, variables)? } else { config.tls.clone() };
@@ -67,15 +69,17 @@ impl Environment {
     fn raise_security(&mut self, configured: &TlsPolicy, variables: &Variables<'_>) -> Result<TlsPolicy> {
         let mut security = configured.security();
         let demanded = variables.security()?;
-        if demanded.value > security && configured.has_mode {
+        let demands_more = demanded.value > security;
+        if demands_more && configured.has_mode {
             self.ignored.push("the configured TLS mode is weaker than PGSSLMODE or PGREQUIRESSL, and overrides it");
-        } else if demanded.value > security {
+        } else if demands_more {
             security = demanded.value;
             self.applied.push(demanded.source);
         }
 
         let mut ca = configured.ca().map(PathBuf::from);
-        // libpq's default file counts only where the environment has set the mode.
+        // libpq's default file of root certificates is used only if a variable has set the mode. At this point,
+        // `applied` can contain only such a variable.
         let allows_default_file = !self.applied.is_empty();
         if !configured.has_roots
             && let Some(roots) = variables.roots(allows_default_file)
@@ -104,14 +108,16 @@ impl Environment {
         Ok(policy)
     }
 
-    /// Returns the options that turn the `configured` policy into this one without any variable.
+    /// Returns the URL options that have the same effect as the variables. Adding them to the `configured` policy gives
+    /// the policy in `tls`, even where the variables are not set.
     pub(crate) fn resolved_options(&self, configured: &TlsPolicy) -> ResolvedOptions {
         let mut resolved = ResolvedOptions::default();
         let Ok(policy) = &self.tls else { return resolved };
         let mut set = |name: &'static str, value: &str| resolved.for_lockctl.push((name, value.to_owned()));
         let is_raised = policy.security() > configured.security();
         if is_raised && !configured.has_mode {
-            // With a file of certificates, `require` verifies the chain.
+            // `require` also covers `VerifiedChain`, because it verifies the chain if there is a file of trusted
+            // certificates.
             set("sslmode", if policy.security() == Security::VerifiedName { "verify-full" } else { "require" });
         }
         if !configured.has_roots {
@@ -127,7 +133,7 @@ impl Environment {
         resolved
     }
 
-    /// Adds the variables that may have caused a failure to connect.
+    /// Adds a hint to a failure to connect, which names the variables that may have caused it.
     pub(crate) fn explain(&self, error: Error) -> Error {
         let message = error.to_string();
         let is_about_password = message.contains("password") || message.contains("SASL");

@@ -24,7 +24,7 @@ impl Variables<'_> {
     /// Returns the security that the variables demand.
     pub(super) fn security(&self) -> Result<Setting<Security>> {
         let Some(mode) = self.get("PGSSLMODE") else {
-            let value = if self.is("PGREQUIRESSL", "1") { Security::Encrypted } else { Security::Optional };
+            let value = if self.has_value("PGREQUIRESSL", "1") { Security::Encrypted } else { Security::Optional };
             return Ok(Setting { value, source: "PGREQUIRESSL" });
         };
         let value = match mode.to_str() {
@@ -45,7 +45,7 @@ impl Variables<'_> {
         if !allows_default_file {
             return None;
         }
-        let value = self.file(".postgresql/root.crt", "postgresql/root.crt")?;
+        let value = self.default_file(".postgresql/root.crt", "postgresql/root.crt")?;
         Some(Setting { value, source: "~/.postgresql/root.crt" })
     }
 
@@ -62,13 +62,14 @@ impl Variables<'_> {
     pub(super) fn password_sources(&self) -> Vec<&'static str> {
         let mut sources = vec!["PGPASSWORD", "PGPASSFILE"];
         sources.retain(|name| self.is_set(name));
-        if self.file(".pgpass", "postgresql/pgpass.conf").is_some() {
+        if self.default_file(".pgpass", "postgresql/pgpass.conf").is_some() {
             sources.push("~/.pgpass");
         }
         sources
     }
 
-    /// Fails if a variable demands a check that libpq would apply to these connections, and that this client lacks.
+    /// Fails if a variable demands a check that this client does not support. A variable is ignored if libpq would not
+    /// apply its check to the configured connections either.
     pub(super) fn check_supported(&self, config: &PostgresConfig, policy: &TlsPolicy) -> Result<()> {
         self.refuse("PGREQUIREAUTH")?;
         if config.has_unix_socket() {
@@ -89,19 +90,21 @@ impl Variables<'_> {
         Ok(())
     }
 
+    /// Fails if the variable is set.
     fn refuse(&self, name: &str) -> Result<()> {
         if self.is_set(name) { Err(unsupported(name)) } else { Ok(()) }
     }
 
+    /// Fails if the variable has this value.
     fn refuse_value(&self, name: &str, value: &str) -> Result<()> {
-        if self.is(name, value) { Err(unsupported(name)) } else { Ok(()) }
+        if self.has_value(name, value) { Err(unsupported(name)) } else { Ok(()) }
     }
 
     pub(super) fn is_set(&self, name: &str) -> bool {
         self.get(name).is_some()
     }
 
-    fn is(&self, name: &str, value: &str) -> bool {
+    fn has_value(&self, name: &str, value: &str) -> bool {
         self.get(name).is_some_and(|found| found.eq_ignore_ascii_case(value))
     }
 
@@ -110,7 +113,7 @@ impl Variables<'_> {
     }
 
     /// Returns one of libpq's default files, if it exists.
-    fn file(&self, on_unix: &str, on_windows: &str) -> Option<PathBuf> {
+    fn default_file(&self, on_unix: &str, on_windows: &str) -> Option<PathBuf> {
         let file = if cfg!(windows) {
             PathBuf::from(self.get("APPDATA")?).join(on_windows)
         } else {

@@ -19,8 +19,11 @@ use crate::primary::TWO_PRIMARIES;
 use crate::schema::{Part, Procedure};
 use crate::statement::Statement;
 
-/// The oldest snapshot that keeps the dead rows of at least 5,000 transactions: their number, and what holds it.
-/// `xact_start` is NULL for the sessions of other roles, and `usesysid` for autovacuum, which keeps no rows.
+/// Finds the oldest snapshot, if it is at least 5,000 transactions old. Such a snapshot prevents the removal of dead
+/// rows. The columns are the snapshot's age in transactions, and a description of what holds it.
+///
+/// The sessions of other roles are included although their `xact_start` is NULL. Autovacuum, whose `usesysid` is NULL,
+/// is excluded because it does not prevent the removal of rows.
 const OLD_SNAPSHOT: &str = "
     SELECT * FROM (
         SELECT greatest(age(backend_xmin), age(backend_xid)), 'process ' || pid FROM pg_stat_activity
@@ -33,7 +36,8 @@ const OLD_SNAPSHOT: &str = "
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
-    /// Skips the trial lock, unless commits wait for a standby. A job would wait forever if that standby is missing.
+    /// Skips the trial lock, unless commits wait for a synchronous standby. In that case the trial is needed to detect
+    /// a missing standby, for which a job would wait forever.
     Quick,
     Full,
 }
@@ -63,7 +67,7 @@ pub(crate) async fn essential_checks(
 
 fn unverified_tls(dialer: &Dialer) -> Option<Finding> {
     let policy = dialer.environment.tls.as_ref().ok()?;
-    // Optional TLS is no weaker than plain text, which gets no warning on any backend.
+    // Optional TLS gets no warning. It is no weaker than plain text, and no backend warns about plain text.
     if !policy.is_required {
         return None;
     }
@@ -72,7 +76,7 @@ fn unverified_tls(dialer: &Dialer) -> Option<Finding> {
     Some(warning)
 }
 
-/// Acquires, extends and releases a lock, which creates the schema.
+/// Acquires, extends and releases a trial lock. The acquire creates the schema if it is missing.
 async fn trial(backend: &dyn Backend, dialer: &Dialer, dispatcher: &Dispatcher, settings: &Settings) -> Finding {
     match Claim::on_trial().try_out(backend).await {
         Ok(()) => {
@@ -88,7 +92,7 @@ async fn trial(backend: &dyn Backend, dialer: &Dialer, dispatcher: &Dispatcher, 
     }
 }
 
-/// Also runs the checks that are slow or need other connections.
+/// Runs the essential checks, and also the checks that are slow or need other connections.
 pub(crate) async fn all_checks(
     backend: &dyn Backend,
     dialer: &Dialer,
@@ -99,7 +103,7 @@ pub(crate) async fn all_checks(
     if let Some(refusal) = findings.iter().find(|finding| finding.error.is_some()) {
         let is_unreachable = refusal.check == "connection" && !refusal.found.contains(TWO_PRIMARIES);
         if !is_unreachable {
-            // A second primary may be the cause.
+            // A second primary may have caused the failed check.
             findings.extend(primaries(dialer).await);
         }
         return findings;
@@ -113,7 +117,7 @@ pub(crate) async fn all_checks(
     findings
 }
 
-/// Reports what this client has created, and a procedure that it lacks.
+/// Reports the objects that this client has created. Also adds a note if the client cannot use the second procedure.
 fn installation(config: &PostgresConfig, installer: &Installer) -> Vec<Finding> {
     let schema = &config.schema;
     let state = installer.state();
@@ -151,7 +155,8 @@ fn other_schemas(config: &PostgresConfig, others: &[String]) -> Option<Finding> 
     }
 }
 
-/// Returns `None` also if the role may not read the statistics.
+/// Returns a note about an old snapshot. Returns `None` if there is no such snapshot, or if the query fails, as it does
+/// for a role that may not read the statistics.
 async fn old_snapshot(dispatcher: &Dispatcher) -> Option<Finding> {
     let rows = dispatcher.query(Statement::select(OLD_SNAPSHOT)).await.ok()?;
     let age: i32 = column(rows.first(), 0).ok()?;
@@ -175,7 +180,8 @@ async fn notifications(dialer: &Dialer, listener: &Listener) -> Finding {
     }
 }
 
-/// Checks that at most one of several hosts accepts writes. Two hosts may be poolers for the same server.
+/// Checks that at most one server accepts writes, if several hosts are configured. Two hosts may be poolers for the
+/// same server, so the servers are told apart by their start times.
 async fn primaries(dialer: &Dialer) -> Option<Finding> {
     let hosts = &dialer.config.endpoints;
     if hosts.len() < 2 {
@@ -210,7 +216,8 @@ async fn primaries(dialer: &Dialer) -> Option<Finding> {
     Some(warning.with_weakness(Weakness::UnsafeFailover))
 }
 
-/// Returns when the server behind a host was started, which identifies it. Returns `None` unless it accepts writes.
+/// Returns the start time of the server behind a host. The start time identifies the server. Returns `None` if the
+/// server is unreachable or does not accept writes.
 async fn start_time(dialer: &Dialer, index: usize, limit: Duration) -> Option<String> {
     let mut connection = dialer.dial_host(index).await.ok()?;
     let sql = "SELECT date_part('epoch', pg_postmaster_start_time())::text";

@@ -8,7 +8,8 @@ use crate::error::column;
 use crate::schema::Schema;
 use crate::statement::Statement;
 
-/// Needs no permission. Without `pg_read_all_stats`, `sync_state` is NULL.
+/// Selects the fields of `Settings`. The query needs no permission, but for a role without `pg_read_all_stats`,
+/// `sync_state` is NULL. The query returns that as an empty string.
 const QUERY: &str = "
     SELECT current_setting('server_version'), current_setting('fsync'), current_setting('synchronous_commit'),
         current_setting('full_page_writes'), current_setting('autovacuum'),
@@ -79,7 +80,7 @@ impl Settings {
         };
         if self.has_unlogged_table {
             warning("a lock table is unlogged", "run ALTER TABLE ... SET LOGGED on lock_claims and lock_stripes")
-                // Such a table is not replicated either.
+                // An unlogged table is not replicated, so a failover loses its locks too.
                 .with_weakness(Weakness::UnsafeFailover)
         } else if !self.has_fsync {
             warning("fsync is off", "set fsync=on, unless the service makes the WAL durable in another way")

@@ -32,7 +32,8 @@ pub(super) fn read(settings: &mut Settings<'_>) -> Result<Vec<Endpoint>> {
 fn read_hosts<'a>(settings: &mut Settings<'a>) -> Vec<Host<'a>> {
     let listed = Vec::from_iter(settings.hosts().iter().map(|host| Host { name: host.name(), port: host.port() }));
     let Some(option) = settings.text("host") else { return listed };
-    // As in libpq, the option overrides the names in the host list, where some drivers require a placeholder.
+    // As in libpq, the option `host` overrides the names in the URL's host list. Some drivers require that list to be
+    // non-empty, so it may contain only a placeholder.
     let mut hosts = Vec::new();
     for (index, name) in option.split(',').enumerate() {
         let port = nth_or_first(&listed, index).and_then(|host| host.port);

@@ -13,7 +13,8 @@ use crate::PostgresConfig;
 /// The longest connect timeout. A deadline further ahead could overflow.
 const MAX_CONNECT_TIMEOUT: Duration = Duration::from_secs(u32::MAX as u64);
 
-/// The options of libpq and of other drivers that concern only an application's own connections.
+/// Options of libpq and of other drivers that are accepted and ignored, because they concern only an application's own
+/// connections.
 const IGNORED: [&str; 34] = [
     "binary_parameters",
     "client_encoding",
@@ -74,8 +75,8 @@ impl PostgresConfig {
     }
 
     fn from_settings(settings: &mut Settings<'_>) -> Result<Self> {
-        let user = settings.user();
-        let user = either(settings, "the user", user, "user")?;
+        let url_user = settings.user();
+        let user = either(settings, "the user", url_user, "user")?;
         let path = settings.path().strip_prefix('/').filter(|path| !path.is_empty());
         let database = either(settings, "the database", path, "dbname")?.or(user);
         let endpoints = hosts::read(settings)?;
@@ -92,11 +93,11 @@ impl PostgresConfig {
         }
         config.tls = tls_options::read(settings)?;
 
-        let own_schema = settings.text("lock_schema");
-        if let Some(schema) = own_schema.or(settings.text("schema")) {
+        let lock_schema = settings.text("lock_schema");
+        if let Some(schema) = lock_schema.or(settings.text("schema")) {
             config = config.with_schema(schema).map_err(|error| settings.invalid(error))?;
         }
-        config.is_schema_chosen = own_schema.is_some();
+        config.is_schema_chosen = lock_schema.is_some();
         config.creates_schema = settings.flag("create_schema")?.unwrap_or(true);
 
         config.reads_environment = settings.flag("pg_env")?.unwrap_or(true);
@@ -112,7 +113,8 @@ impl PostgresConfig {
             config.connect_timeout = Some(timeout.min(MAX_CONNECT_TIMEOUT));
         }
 
-        // Locks need the primary, which each of these values accepts.
+        // These two options are only validated. For `target_session_attrs`, the accepted values are those that allow a
+        // connection to the primary, which locks need.
         choice(settings, "target_session_attrs", &["any", "read-write", "primary", "prefer-standby"])?;
         choice(settings, "gssencmode", &["disable", "prefer"])?;
         Ok(config)

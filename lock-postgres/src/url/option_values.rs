@@ -1,7 +1,8 @@
 //! Reads options that have two spellings, or a fixed set of values.
 use lock_core::{Result, Settings};
 
-/// Returns a value that can be set in two ways: as `value`, or in `option`.
+/// Returns a setting that a URL can give in two ways. The caller has read the first way into `value`, and `option`
+/// names the second. Fails if the two disagree, with an error that calls the setting `what`.
 pub(super) fn either<'a>(
     settings: &mut Settings<'a>,
     what: &str,
@@ -16,7 +17,7 @@ pub(super) fn either<'a>(
     }
 }
 
-/// Reads an option that has one of these values.
+/// Reads an option whose value must be one of `values`.
 pub(super) fn choice<'a>(
     settings: &mut Settings<'a>,
     option: &'static str,

@@ -1,4 +1,4 @@
-//! Reads libpq's TLS options, and those that the other backends have.
+//! Reads libpq's TLS options, and also the TLS options of the other fencelock backends.
 //!
 //! A URL can state its mode with `sslmode` or `ssl`, and imply one with options such as `ca` and `tls_verify`. If it
 //! does both, the two must agree.
@@ -130,7 +130,7 @@ fn reconcile<'a>(
 ) -> Result<Option<&'a str>> {
     let Some(implied) = verification.implied_mode() else { return Ok(stated) };
     match stated {
-        // `require` leaves open what is verified.
+        // `require` does not say what is verified, so the implied mode decides that.
         None | Some("require") => Ok(Some(implied)),
         // With `verify-ca`, the option `ca` only names the trusted certificates.
         Some("verify-ca") if implied == "verify-full" && !verification.needs_name_check() => Ok(stated),
@@ -146,8 +146,8 @@ fn policy_for(mode: &str, tls: Tls, has_roots: bool) -> TlsPolicy {
         "disable" => TlsPolicy::disabled(),
         "verify-full" => TlsPolicy::required(tls),
         "no-verify" => TlsPolicy::required(tls.without_verification()),
-        // With trusted certificates, all other modes act as `verify-ca`. libpq would fall back to plain text for
-        // `prefer`, which defeats the verification.
+        // If the URL names trusted certificates, all remaining modes act as `verify-ca`. This differs from libpq for
+        // `prefer`: libpq would fall back to plain text, which defeats the verification.
         _ if has_roots => TlsPolicy { checks_name: false, ..TlsPolicy::required(tls) },
         "require" => TlsPolicy::required(tls.without_verification()),
         // The remaining modes are `allow` and `prefer`, in which TLS is optional.
