@@ -55,8 +55,8 @@ impl LockClientBuilder {
         }
     }
 
-    /// Removes the takeover delay. The client with which an operator switches a migration copies takeover marks, so it
-    /// must not write marks of its own.
+    /// Removes the takeover delay. The operator's client copies takeover marks when it switches a migration, so it must
+    /// not write marks of its own.
     pub(crate) fn without_takeover_delay(self) -> Self {
         Self { takeover_delay: None, ..self }
     }

@@ -33,7 +33,8 @@ pub(super) struct Acquisition {
     next_log: BootTime,
     /// False once the caller has had its reply, or has gone.
     has_caller: bool,
-    /// Decides which error the caller gets at the deadline. Without a response, that is an outage, and not a timeout.
+    /// Decides which error the caller gets at the deadline. If the service never responded, the caller gets an outage
+    /// error instead of a timeout.
     last_response: LastResponse,
     /// Whether this claim's last request has failed.
     is_retry: bool,
@@ -65,12 +66,14 @@ type Flow = ControlFlow<Option<Validity>>;
 
 impl Acquisition {
     pub(super) fn new(capabilities: &Capabilities, options: AcquireOptions) -> Self {
+        // A response to the caller's previous call shows that the service is available, as `Contended` does.
+        let last_response = if options.follows_response { LastResponse::Contended } else { LastResponse::None };
         Self {
             state: State::Queued { has_waited: false },
             options,
             next_log: NEVER,
             has_caller: true,
-            last_response: if options.follows_response { LastResponse::Contended } else { LastResponse::None },
+            last_response,
             is_retry: false,
             awaits_old_claim: false,
             rejections: Rejections::default(),
@@ -111,26 +114,38 @@ impl Acquisition {
             _ => {}
         }
         match self.state {
-            State::Queued { has_waited } => return self.send_if_at_front(step, has_waited),
-            State::Acquiring { is_overdue, .. } => {
-                let has_wait_ended = self.end_wait_if_due(step, Self::outage).is_break();
-                // The request outlives the wait, since its response shows what has to be released.
-                if has_wait_ended {
-                    step.act(Action::BeginCleanup);
-                    if is_overdue && step.settings.has_partial_grants {
-                        step.act(Action::TimeOutAcquire);
-                    }
-                }
-                return Continue(());
-            }
-            State::BackingOff | State::Replacing | State::Delayed { .. } => self.end_wait_if_due(step, Self::outage)?,
-        }
-        if self.state == State::BackingOff {
-            self.polling.record_trigger(step.now);
-            if step.now < self.polling.next_attempt() {
-                return Continue(());
+            State::Queued { has_waited } => self.send_if_at_front(step, has_waited),
+            State::Acquiring { is_overdue, .. } => self.while_acquiring(step, is_overdue),
+            State::BackingOff => self.while_backing_off(step),
+            State::Replacing | State::Delayed { .. } => {
+                self.end_wait_if_due(step, Self::outage)?;
+                self.start_next_attempt(step)
             }
         }
+    }
+
+    fn while_acquiring(&mut self, step: &mut Step<'_>, is_overdue: bool) -> Flow {
+        let has_wait_ended = self.end_wait_if_due(step, Self::outage).is_break();
+        if has_wait_ended {
+            step.act(Action::BeginCleanup);
+            if is_overdue && step.settings.has_partial_grants {
+                step.act(Action::TimeOutAcquire);
+            }
+        }
+        // The request outlives the wait, since its response shows what has to be released.
+        Continue(())
+    }
+
+    fn while_backing_off(&mut self, step: &mut Step<'_>) -> Flow {
+        self.end_wait_if_due(step, Self::outage)?;
+        self.polling.record_trigger(step.now);
+        if step.now < self.polling.next_attempt() {
+            return Continue(());
+        }
+        self.start_next_attempt(step)
+    }
+
+    fn start_next_attempt(&mut self, step: &mut Step<'_>) -> Flow {
         if self.awaits_old_claim {
             self.state = State::Replacing;
             return Continue(());
@@ -263,11 +278,11 @@ impl Acquisition {
             self.options.finishes_first_attempt = false;
             self.options.retries_until = None;
         }
-        let may_retry = step.remote.claim.may_queue;
+        let may_queue = step.remote.claim.may_queue;
         match response {
-            Ok(Attempt::Granted(_)) if may_retry && !self.has_caller => Break(None),
+            Ok(Attempt::Granted(_)) if may_queue && !self.has_caller => Break(None),
             Ok(Attempt::Granted(grant)) => self.on_grant(step, sent_at, &grant),
-            Ok(Attempt::Contended(_)) if !may_retry => self.reply(step, Reply::Contended),
+            Ok(Attempt::Contended(_)) if !may_queue => self.reply(step, Reply::Contended),
             Ok(Attempt::Contended(contention)) => {
                 step.act(Action::ReportOutage(None));
                 self.rejections.on_contention();
@@ -276,15 +291,21 @@ impl Acquisition {
                 Continue(())
             }
             Err(error) => {
-                if may_retry {
+                if may_queue {
                     step.act(Action::ReportOutage(Some(error.clone())));
                 }
-                let continues = is_retried_as_short_lived || (may_retry && self.rejections.tolerates(&error, step.now));
-                if !continues || !self.has_caller {
+                let is_tolerated =
+                    is_retried_as_short_lived || (may_queue && self.rejections.tolerates(&error, step.now));
+                let will_retry = is_tolerated && self.has_caller;
+                if !will_retry {
                     return self.reply(step, Reply::Failed(error));
                 }
                 step.act(Action::LogRetry(error.clone().in_context(format_args!("lock {:?}", step.remote.claim.name))));
-                self.awaits_old_claim = if step.settings.has_partial_grants { replace_claim(step) } else { false };
+                let mut old_claim_needs_release = false;
+                if step.settings.has_partial_grants {
+                    old_claim_needs_release = replace_claim(step);
+                }
+                self.awaits_old_claim = old_claim_needs_release;
                 self.retry_after(step, &error)
             }
         }

@@ -3,9 +3,10 @@
 //! They consist of exclusive locks, so they work on every backend, except that a periodic job also needs a watermark.
 //! They depend on the client, but neither the client nor the keeper depends on them.
 //!
-//! Waits run on the client's runtime, since the caller may have no timer. The locks that a wait collects are
-//! [reserved](crate::Lock::reserve), which means that the service has granted them, but `min_hold` and the hold metrics
-//! apply only once the caller receives them.
+//! Waits run on the client's runtime, since the caller may have no timer.
+//!
+//! A wait [reserves](crate::Lock::reserve) the locks that it collects. The service has then granted them, but
+//! `min_hold` and the hold metrics start only when the caller receives them.
 
 mod election;
 mod macros;

@@ -19,7 +19,7 @@ struct SeriesId {
 
 struct Hold {
     started: BootTime,
-    gauge: AgeGauge,
+    age_gauge: AgeGauge,
 }
 
 /// The holds of a series, oldest first.
@@ -44,7 +44,7 @@ struct Inner {
 
 /// Keeps a hold in the list. Dropping the entry removes the hold.
 pub(super) struct Entry {
-    gauge: AgeGauge,
+    age_gauge: AgeGauge,
     number: u64,
 }
 
@@ -63,9 +63,9 @@ impl AgeGauge {
     pub(super) fn insert(&self, started: BootTime) -> Entry {
         static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
-        let hold = Hold { started, gauge: self.clone() };
+        let hold = Hold { started, age_gauge: self.clone() };
         lock(self.0.all).entry(self.0.series.clone()).or_default().insert(number, hold);
-        Entry { gauge: self.clone(), number }
+        Entry { age_gauge: self.clone(), number }
     }
 
     fn set_since(&self, started: BootTime) {
@@ -75,24 +75,24 @@ impl AgeGauge {
 
 /// Updates the gauge of each series whose oldest hold belongs to `client`.
 pub(super) fn refresh_ages(client: u64) {
-    for Hold { started, gauge } in lock(HOLDS.get()).values().filter_map(|holds| holds.values().next()) {
-        if gauge.0.client == client {
-            gauge.set_since(*started);
+    for Hold { started, age_gauge } in lock(HOLDS.get()).values().filter_map(|holds| holds.values().next()) {
+        if age_gauge.0.client == client {
+            age_gauge.set_since(*started);
         }
     }
 }
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        let Inner { gauge, series, .. } = &*self.gauge.0;
-        let mut all = lock(self.gauge.0.all);
-        let Some(holds) = all.get_mut(series) else { return };
+        let inner = &self.age_gauge.0;
+        let mut all = lock(inner.all);
+        let Some(holds) = all.get_mut(&inner.series) else { return };
         holds.remove(&self.number);
         match holds.values().next() {
-            Some(oldest) => oldest.gauge.set_since(oldest.started),
+            Some(oldest) => oldest.age_gauge.set_since(oldest.started),
             None => {
-                gauge.set(0.0);
-                all.remove(series);
+                inner.gauge.set(0.0);
+                all.remove(&inner.series);
             }
         }
     }

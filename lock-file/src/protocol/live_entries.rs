@@ -58,13 +58,26 @@ pub(super) async fn first_live<D: Directory>(
     here: &ClockId,
 ) -> Result<Option<LiveEntry>> {
     for name in names {
-        match read_and_remove_if_dead(directory, name, now, here).await? {
-            EntryState::Live(entry) => return Ok(Some(*entry)),
-            // A machine crash can leave an intent incomplete. Removing an intent is safe, because mutual exclusion
-            // depends only on the readers' entries.
-            EntryState::Unknown if !name.is_reader() => directory.remove_entry(name).await,
-            EntryState::Unknown | EntryState::Dead => {}
+        if let Some(entry) = read_if_live(directory, name, now, here).await? {
+            return Ok(Some(entry));
         }
+    }
+    Ok(None)
+}
+
+/// Returns the entry `name` if it is live, and removes it if it is dead.
+async fn read_if_live<D: Directory>(
+    directory: &D,
+    name: &EntryName,
+    now: BootTime,
+    here: &ClockId,
+) -> Result<Option<LiveEntry>> {
+    match read_and_remove_if_dead(directory, name, now, here).await? {
+        EntryState::Live(entry) => return Ok(Some(*entry)),
+        // A machine crash can leave an intent incomplete. Removing an intent is safe, because mutual exclusion depends
+        // only on the readers' entries.
+        EntryState::Unknown if !name.is_reader() => directory.remove_entry(name).await,
+        EntryState::Unknown | EntryState::Dead => {}
     }
     Ok(None)
 }
@@ -78,8 +91,8 @@ pub(super) async fn read_group<D: Directory>(
     let Ok(record) = &snapshot.record else { return Ok(None) };
     let Some(lease) = GroupLease::from_record(record, snapshot.now, here) else { return Ok(None) };
     let mut entries = directory.list_entries().await?;
-    // Ignore entries with a token above the snapshot's generation. As of the snapshot, such a reader has not linked its
-    // generation, so it still competes with the caller for it.
+    // Ignore entries with a token above the snapshot's generation. When the snapshot was taken, such a reader had not
+    // linked its generation, so the caller can still win that generation.
     entries.retain(|name| name.token <= snapshot.generation);
 
     let mut has_unknown_member = false;
@@ -136,7 +149,7 @@ pub(crate) async fn holders<D: Directory>(
 ) -> Result<Vec<LiveEntry>> {
     let mut readers = Vec::new();
     for name in group.members() {
-        if let Some(reader) = first_live(directory, [name], now, here).await?
+        if let Some(reader) = read_if_live(directory, name, now, here).await?
             && reader.record.is_confirmed
         {
             readers.push(reader);

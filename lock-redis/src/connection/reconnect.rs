@@ -135,14 +135,15 @@ async fn recover_or_replace(previous: Arc<Connection>, check: Option<IdentityChe
 
 /// Connects, and fails unless the server passes `check`.
 pub(crate) async fn open(dialer: Arc<Dialer>, check: Option<IdentityCheck>) -> Result<Arc<Connection>> {
-    let open_both = async {
-        let mut for_grants = None;
+    let opening = async {
+        // With `replicas`, grants use a second connection, which the main connection owns.
+        let mut grant_connection = None;
         if dialer.config.replicas > 0 {
-            for_grants = Some(open_one(&dialer, check.as_ref(), None).await?);
+            grant_connection = Some(open_one(&dialer, check.as_ref(), None).await?);
         }
-        open_one(&dialer, check.as_ref(), for_grants).await
+        open_one(&dialer, check.as_ref(), grant_connection).await
     };
-    let connection = open_both.await.inspect_err(|error| dialer.log.failed(error))?;
+    let connection = opening.await.inspect_err(|error| dialer.log.failed(error))?;
 
     // Log the IP address if there is one, so that the log shows a failover even if the host name stays the same.
     let server = match connection.wire.address {

@@ -159,6 +159,7 @@ impl Testbed {
     /// Kills the servers that store locks, and returns their indexes.
     pub(crate) fn kill_all_servers(&self) -> TrialResult<Vec<usize>> {
         if self.servers.all().is_empty() {
+            // Without servers, the locks are stored on the clients' own host.
             return Err(TrialError::NotApplicable("the host would have to reboot, which also ends every holder"));
         }
         let indexes = Vec::from_iter(0..self.servers.data_servers());
@@ -179,16 +180,19 @@ impl Testbed {
         Ok(self.servers.all()[server].continue_()?)
     }
 
-    /// Restarts a leader that was killed, unless the deployment replaces it by itself.
+    /// Makes the deployment work again after its leader was killed.
     pub(crate) async fn recover_from_crash(&self, leader: usize) -> TrialResult {
         if !self.servers.replaces_leader() {
-            self.restart_servers(&[leader]).await?;
-        } else if !self.servers.is_consensus_group() {
-            // The leader is already dead, so `fail_over` only waits for its replacement. It then restarts the old
-            // primary, because the new primary may need it as a replica.
-            self.servers.fail_over().await?;
-            self.log.fault(server_name(leader), Fault::WORKS);
+            return self.restart_servers(&[leader]).await;
         }
+        if self.servers.is_consensus_group() {
+            // The other members elect a new leader, and do not need the old one.
+            return Ok(());
+        }
+        // The leader is already dead, so `fail_over` only waits for its replacement. It then restarts the old primary,
+        // because the new primary may need it as a replica.
+        self.servers.fail_over().await?;
+        self.log.fault(server_name(leader), Fault::WORKS);
         Ok(())
     }
 
@@ -252,10 +256,10 @@ impl Testbed {
         Ok(())
     }
 
-    /// Promotes another server while the leader keeps running. If the address changes, redirects only `follower`.
-    pub async fn hand_over(&self, follower: &Worker) -> TrialResult {
+    /// Promotes another server while the leader keeps running. If the address changes, redirects only `worker`.
+    pub async fn hand_over(&self, worker: &Worker) -> TrialResult {
         if let Some(new_addresses) = self.servers.hand_over().await? {
-            follower.network().redirect_to(&new_addresses);
+            worker.network().redirect_to(&new_addresses);
             self.observer.redirect_to(&new_addresses);
         }
         self.log.fault("the leader", "fails over to another server");
@@ -305,7 +309,10 @@ async fn observe(client: LockClient, name: LockName, log: TrialLog) {
     loop {
         let sent = clock.now();
         if let Ok(holder) = lock.inspect().await {
-            let seen = holder.map(|holder| holder.token).into_iter().collect();
+            let seen = match holder {
+                Some(holder) => vec![holder.token],
+                None => Vec::new(),
+            };
             log.record(Probe::new(sent, clock.now(), name.clone(), seen));
         }
         sleep(POLL_INTERVAL).await;

@@ -56,10 +56,16 @@ pub(crate) fn check_start(op: &Operation, period: u64, lease: &Lease) {
     if op.plan.kind == Kind::RunOncePer {
         // The operation must have recorded the period before it lost its grant. Otherwise another holder could also
         // have found the period unrecorded, and run it too.
-        let lost_at = if claim.was_granted_again { None } else { claim.force_released_at };
-        let is_under_grant = |raise: &Raise| lost_at.is_none_or(|lost_at| raise.sent_at <= lost_at);
-        let is_recorded = raises(ledger, op, period).any(is_under_grant) && recorded_at.is_some();
-        op.check(is_recorded, "starts its job, and has not recorded the period under its grant");
+        let is_under_grant = |raise: &Raise| match claim.force_released_at {
+            Some(lost_at) if !claim.was_granted_again => raise.sent_at <= lost_at,
+            _ => true,
+        };
+        let was_sent_under_grant = raises(ledger, op, period).any(is_under_grant);
+        let was_recorded = recorded_at.is_some();
+        op.check(
+            was_sent_under_grant && was_recorded,
+            "starts its job, and has not recorded the period under its grant",
+        );
     }
 }
 
@@ -84,11 +90,13 @@ pub(crate) fn check_skip(op: &Operation, period: u64, waits_until: Duration, end
         Wait::For(wait) => waits_until.min(started_at + wait),
         Wait::Unlimited => waits_until,
     };
-    // A rival that is only waiting also counts as contention: it is ahead in the queue, and finds the lock free only at
-    // its next poll.
-    let was_ahead = |claim: &ClaimRecord| {
-        let waits = claim.first_granted_at.is_none() && claim.claim.may_queue;
-        claim.busy_until() >= started_at || (waits && claim.last_request_at + poll_time(&op.world) >= started_at)
+    let was_ahead = |rival: &ClaimRecord| {
+        let was_busy = rival.busy_until() >= started_at;
+        // A rival that is only waiting also counts as contention: it is ahead in the queue, and finds the lock free
+        // only at its next poll.
+        let is_waiter = rival.first_granted_at.is_none() && rival.claim.may_queue;
+        let was_queued = is_waiter && rival.last_request_at + poll_time(&op.world) >= started_at;
+        was_busy || was_queued
     };
     let was_contended = ledger.rivals(op.number).any(was_ahead) || !op.world.is_settled(started_at);
     let has_cause =
@@ -103,16 +111,23 @@ pub(crate) fn check_loop(op: &Operation, period: u64, during: Range<Duration>) {
     // The latest time at which the loop could still have found the lock free and recorded the period.
     let last_chance = during.end.saturating_sub(poll_time(&op.world));
     let has_takeovers = op.world.scenario.has_takeover_delays();
-    let is_working_or_lost = |claim: &ClaimRecord| {
+    let own_claims = || ledger.claims.iter().filter(|claim| claim.operation == Some(op.number));
+
+    let had_no_time = last_chance <= during.start;
+    let rival_was_busy = ledger.rivals(op.number).any(|claim| claim.busy_until() >= last_chance);
+    let was_still_working = own_claims().any(|claim| {
         // `min_hold` also applies to a run that is skipped under the lock.
         let may_hold = claim.lease.is_some() || !op.plan.min_hold.is_zero() || has_takeovers;
-        (may_hold && claim.busy_until() >= last_chance) || claim.force_released_at.is_some_and(|at| at >= during.start)
-    };
-    let has_cause = last_chance <= during.start
+        may_hold && claim.busy_until() >= last_chance
+    });
+    let has_lost_lock = own_claims().any(|claim| claim.force_released_at.is_some_and(|at| at >= during.start));
+    let was_closed = ledger.clients[record.client].closed_at.is_some();
+    let has_cause = had_no_time
         || is_recorded_by_another(&ledger, op, period)
-        || ledger.rivals(op.number).any(|claim| claim.busy_until() >= last_chance)
-        || ledger.claims.iter().filter(|claim| claim.operation == Some(op.number)).any(is_working_or_lost)
-        || ledger.clients[record.client].closed_at.is_some()
+        || rival_was_busy
+        || was_still_working
+        || has_lost_lock
+        || was_closed
         || op.plan.is_starved()
         || !op.world.is_settled(during.start);
     op.check(
@@ -121,8 +136,8 @@ pub(crate) fn check_loop(op: &Operation, period: u64, during: Range<Duration>) {
     );
 }
 
-/// Returns whether another operation has recorded `period`. That excuses `op`. If the other operation has not run the
-/// job either, the check of that operation requires a cause for the skip.
+/// Returns whether another operation has recorded `period`, which excuses `op` for skipping it. If that operation
+/// recorded the period but skipped the job without a cause, its own check reports that.
 fn is_recorded_by_another(ledger: &Ledger, op: &Operation, period: u64) -> bool {
     raises(ledger, op, period).any(|raise| raise.operation != Some(op.number))
 }

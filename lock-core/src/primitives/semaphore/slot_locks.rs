@@ -20,6 +20,11 @@ impl Slots {
         self.template.renamed(format!("{}/permit/{slot}", self.template.name()))
     }
 
+    /// Returns whether the gate's holder might leave one of these slots untried. It always tries the first one.
+    pub(super) fn may_have_untried(&self) -> bool {
+        self.count - self.first > 1
+    }
+
     /// Tries up to `limit` slots, once each.
     pub(super) async fn try_some(&self, limit: usize) -> Result<Option<Permit>> {
         for slot in self.sweep().take(limit) {

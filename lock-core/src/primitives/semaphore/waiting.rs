@@ -3,8 +3,8 @@
 //! The locks of the slots alone enforce the number of permits. The gate only orders the waiters, and lets one of them
 //! at a time send requests for the slots. So a waiter that loses its lease on the gate can safely continue.
 //!
-//! If the gate's holder has a lower limit (number of permits) than a waiter, it never tries the higher slots. The
-//! waiter then also waits for those slots, in the same way but at a second gate.
+//! Callers may use different limits (numbers of permits). The gate's holder tries only the slots below its own limit.
+//! So a waiter with a higher limit also waits for the remaining slots, in the same way but at a second gate.
 use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
@@ -56,10 +56,14 @@ pub(super) async fn wait(slots: &Slots, deadline: BootTime) -> Result<Permit> {
         let reserved = tokio::select! {
             biased;
             reserved = gate.reserve_with(Attempts::Until(deadline), Some(ticket)) => reserved,
-            permit = wait_for_untried_slot(&slots), if slots.count - slots.first > 1 => return Ok(permit),
+            permit = wait_for_untried_slot(&slots), if slots.may_have_untried() => return Ok(permit),
         };
         match reserved {
-            Ok(gate) => search(&slots, gate.expect("a wait ends with a guard or an error").name(), deadline).await,
+            Ok(guard) => {
+                // The gate stays held during the search.
+                let gate_guard = guard.expect("a wait ends with a guard or an error");
+                search(&slots, gate_guard.name(), deadline).await
+            }
             Err(error) if error.kind() == ErrorKind::Timeout => {
                 let permit = if must_try_all { slots.try_some(slots.count).await? } else { None };
                 permit.ok_or_else(|| slots.not_granted("in time: other waiters were ahead"))
@@ -97,7 +101,7 @@ async fn wait_from(slots: &Slots, first: usize) -> Result<Permit> {
     tokio::select! {
         biased;
         permit = wait(&upper, NEVER) => permit,
-        permit = wait_for_untried_slot(&lower), if lower.count - lower.first > 1 => Ok(permit),
+        permit = wait_for_untried_slot(&lower), if lower.may_have_untried() => Ok(permit),
     }
 }
 

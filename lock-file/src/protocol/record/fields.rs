@@ -23,7 +23,7 @@ pub(crate) struct Record {
     /// - In a generation's record: whether the reservation up to `reserved` is known to be durable.
     /// - In a reader's entry: whether the reader was granted its token.
     ///
-    /// The flag is stored in the line `lasts`.
+    /// On disk, this flag has the key `lasts`.
     pub(crate) is_confirmed: bool,
     pub(crate) clock_id: ClockId,
     /// `None` if the record was free from the start.
@@ -38,7 +38,8 @@ pub(crate) struct StoredGrant {
     pub(crate) ttl: Duration,
     /// The initial deadline. Extensions change only the deadline in the life file.
     pub(crate) deadline: BootTime,
-    /// Where the current deadline is published. Records of earlier releases lack this, and expire at `deadline`.
+    /// Where the current deadline is published. Records from older versions of this crate lack this, and expire at
+    /// `deadline`.
     pub(crate) life: Option<LifeSlot>,
     pub(crate) about: About,
 }

@@ -68,7 +68,9 @@ pub(crate) async fn run_worker(locks: u32) {
     let acquires = stream::iter(0..locks).map(|number| client.lock(format!("orders/{number}")).acquire());
     let guards: Vec<LockGuard> = acquires.buffer_unordered(CONCURRENT_CALLS).map(Result::unwrap).collect().await;
     let acquire_seconds = started.elapsed().as_secs_f64();
-    sleep_until(started + Duration::from_secs(u64::from(locks / WATCHES_PER_SECOND))).await;
+    let all_watches_started = started + Duration::from_secs(u64::from(locks / WATCHES_PER_SECOND));
+    sleep_until(all_watches_started).await;
+    // Let the client reach a steady state before the measurement.
     sleep(WINDOW / 2).await;
 
     let before = cpu_time();
