@@ -15,8 +15,13 @@ pub(crate) fn column_widths(rows: &[Vec<String>]) -> Vec<usize> {
 
 /// Returns one line of a table whose columns have these widths.
 pub(crate) fn line(cells: &[String], widths: &[usize]) -> String {
-    let pad = |(cell, width): (&String, &usize)| cell.clone() + &" ".repeat(width.saturating_sub(cell.width()) + GAP);
-    format!("{}\n", String::from_iter(cells.iter().zip(widths).map(pad)).trim_end())
+    let mut text = String::new();
+    for (cell, width) in cells.iter().zip(widths) {
+        let padding = width.saturating_sub(cell.width()) + GAP;
+        text.push_str(cell);
+        text.push_str(&" ".repeat(padding));
+    }
+    format!("{}\n", text.trim_end())
 }
 
 /// Arranges `rows` in columns, each as wide as its widest cell.

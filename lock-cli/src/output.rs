@@ -15,11 +15,11 @@ use crate::exit::Failure;
 
 /// Writes a result to standard output. It is not an error if the reader has closed it.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    print_while_read(text).map(drop)
+    print_unless_closed(text).map(drop)
 }
 
 /// Like [`print()`], but also returns whether the output still has a reader.
-pub(crate) fn print_while_read(text: &str) -> Result<bool, Failure> {
+pub(crate) fn print_unless_closed(text: &str) -> Result<bool, Failure> {
     match io::stdout().write_all(text.as_bytes()).and_then(|()| io::stdout().flush()) {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
@@ -28,7 +28,7 @@ pub(crate) fn print_while_read(text: &str) -> Result<bool, Failure> {
 }
 
 /// Resolves when standard output is a pipe that no process reads any more.
-pub(crate) async fn reader_has_gone() {
+pub(crate) async fn output_closed() {
     let (sender, has_gone) = oneshot::channel();
     // No events are requested, so `poll` returns only on an error or a hangup. On macOS it never returns.
     let _ = thread::Builder::new().spawn(move || {

@@ -203,13 +203,13 @@ impl Clock {
     /// Dropping the future only stops the detection.
     pub async fn notice_jumps(&self) {
         loop {
-            self.has_jumped().await;
+            self.check_for_jump().await;
         }
     }
 
     /// Waits for one check interval, and returns whether the clock ran ahead of tokio's timers during it. If so, it
     /// also wakes every [`sleep_until`](Self::sleep_until).
-    pub(crate) async fn has_jumped(&self) -> bool {
+    pub(crate) async fn check_for_jump(&self) -> bool {
         let timer_start = tokio::time::Instant::now();
         let clock_start = self.now();
         tokio::time::sleep(JUMP_CHECK_INTERVAL).await;

@@ -12,8 +12,8 @@ use crate::transport::Transport;
 pub(crate) enum Authorities {
     System,
     Bundle(PathBuf),
-    /// The system's certificates, and the bundle that a profile names. This applies if the client does not get its keys
-    /// from that profile, and so would also work without it.
+    /// The system's certificates, and the bundle that a profile names. Used when the client's keys come from somewhere
+    /// else, so that the client does not depend on the profile.
     SystemAndBundle(PathBuf),
 }
 

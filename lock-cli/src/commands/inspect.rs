@@ -10,7 +10,7 @@ use lock_core::{Error, ErrorKind, Holder, Leader, Lock, LockClient, Order};
 use serde_json::json;
 
 use crate::exit::{Failure, Status, log_message};
-use crate::output::{escape_json, print, print_json, print_while_read, reader_has_gone};
+use crate::output::{escape_json, output_closed, print, print_json, print_unless_closed};
 use crate::service::{Service, ServiceArgs};
 use crate::{holder, job, semaphore};
 
@@ -18,11 +18,11 @@ use crate::{holder, job, semaphore};
 ///
 /// A shared lock has a line for each reader. Further lines show the waiters if the backend has a queue, the held
 /// permits if NAME is a semaphore, the takeover delay of the last holder that had one, and the last period that ran
-/// with `lockctl run --once-per`. A message says if the backend cannot show all waiting clients. Of the tasks of one
-/// client, only the first may be in the queue.
+/// with `lockctl run --once-per`. If the backend cannot show all waiting clients, lockctl says so. When several tasks
+/// of one client are waiting, the queue might list only the first.
 ///
-/// The JSON describes the holder, or the reader with the lowest fencing token. Its key holders has all of them, and its
-/// key waiters has the queue, or null if that is unknown.
+/// The JSON describes the holder, or the reader with the lowest fencing token. The field "holders" lists all holders.
+/// The field "waiters" lists the queue, or is null if the queue is unknown.
 #[derive(clap::Args, Debug)]
 pub(crate) struct InspectArgs {
     /// Lock name
@@ -38,7 +38,7 @@ pub(crate) struct InspectArgs {
     /// Keep running, and print a line for each change
     ///
     /// The first line is the current state. An outage is reported as an unknown state, and retried. With --json, each
-    /// line is an object with the keys state (held, free or unknown), holder and error. Of a shared lock, it
+    /// line is an object with the keys state (held, free or unknown), holder and error. For a shared lock, each line
     /// shows the reader with the lowest fencing token.
     #[arg(short, long)]
     follow: bool,
@@ -75,7 +75,7 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
         tokio::select! {
             () = hint => {}
             result = follow(&lock, &service, args.json) => result?,
-            () = reader_has_gone() => {}
+            () = output_closed() => {}
         }
     } else if args.last_period {
         show_last_period(&lock, &args).await?;
@@ -243,8 +243,8 @@ async fn follow(lock: &Lock, service: &Service, is_json: bool) -> Result<(), Fai
         } else {
             describe(name, holder.as_ref())
         };
-        let has_reader = print_while_read(&format!("{line}\n"))?;
-        if !has_reader {
+        let is_output_open = print_unless_closed(&format!("{line}\n"))?;
+        if !is_output_open {
             break;
         }
     }

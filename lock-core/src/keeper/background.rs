@@ -182,7 +182,7 @@ impl Background {
 /// Waits for one check interval. If the clock has run ahead of tokio's timers meanwhile, wakes all keepers so that they
 /// read the clock. Also refreshes the metrics.
 async fn check_clock(context: &ClientContext) {
-    if context.clock.has_jumped().await {
+    if context.clock.check_for_jump().await {
         context.keepers.wake_all();
     }
     context.metrics.refresh();

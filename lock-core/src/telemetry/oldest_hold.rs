@@ -75,9 +75,11 @@ impl AgeGauge {
 
 /// Updates the gauge of each series whose oldest hold belongs to `client`.
 pub(super) fn refresh_ages(client: u64) {
-    for Hold { started, age_gauge } in lock(HOLDS.get()).values().filter_map(|holds| holds.values().next()) {
-        if age_gauge.0.client == client {
-            age_gauge.set_since(*started);
+    let all = lock(HOLDS.get());
+    for holds in all.values() {
+        let Some(oldest) = holds.values().next() else { continue };
+        if oldest.age_gauge.0.client == client {
+            oldest.age_gauge.set_since(oldest.started);
         }
     }
 }

@@ -42,8 +42,8 @@ impl Load for SessionSource {
         let access = self.source.load(programs).await?;
         let has_server_changed = self.server.as_ref().is_some_and(|server| *server != access.server);
         if has_server_changed {
-            let message = "the configuration now names another API server than at the start of this client, or of \
-                           the enclosing lockctl; restore it, or restart to use the new server";
+            let message = "the configuration now names another API server than it did when this client (or the \
+                           enclosing lockctl) started; restore the configuration, or restart to use the new server";
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }
         let resolved = self.source.resolved_options(&access.server);

@@ -44,7 +44,7 @@ pub(crate) async fn connect(service: &Service) -> Option<Arc<dyn Client>> {
     Some(match service.deployment.kind {
         Kind::File => {
             let lock_directory = PathBuf::from(url.strip_prefix("file:").unwrap());
-            Arc::new(Flock { directory: lock_directory.with_file_name("") })
+            Arc::new(Flock { directory: lock_directory.parent().unwrap().to_owned() })
         }
         Kind::Redis | Kind::Redlock => {
             let urls = service.addresses().into_iter().map(|address| format!("redis://{address}"));

@@ -30,8 +30,8 @@ pub(super) struct Promotion {
 pub(super) struct Roles {
     /// The usual number of primaries. It is 0 if the servers have no roles.
     pub(super) shards: usize,
-    /// The primaries that were found by the last poll that found exactly `shards` of them, plus all servers that have
-    /// been promoted since.
+    /// The servers that are treated as primaries. A poll that finds exactly `shards` primaries replaces this list. Any
+    /// other poll only adds the newly promoted servers.
     primaries: Vec<usize>,
     /// When the most recently recorded poll ended.
     updated: Option<BootTime>,
