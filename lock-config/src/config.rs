@@ -58,7 +58,7 @@ impl LockConfig {
     ///
     /// # Errors
     ///
-    /// Returns [`ErrorKind::InvalidConfig`] if the URL or another field could not be parsed.
+    /// Returns [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig) if the URL or another field could not be parsed.
     pub fn url(&self) -> Result<&LockUrl> {
         Ok(&self.fields()?.url)
     }
