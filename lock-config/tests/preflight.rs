@@ -110,7 +110,7 @@ async fn a_warning_is_logged_and_the_client_works() {
 
 #[tokio::test]
 async fn a_note_is_no_warning() {
-    let (result, log) = connect(vec![Finding::note("version", "7.0", "waiters ask again by time")]).await;
+    let (result, log) = connect(vec![Finding::note("version", "7.0", "waiters poll")]).await;
     result.unwrap();
     assert!(!log.contains("WARN"), "{log}");
 }

@@ -42,8 +42,11 @@ pub use self::tls::Tls;
 /// unless it is percent-encoded. Other whitespace around the URL is ignored. The maximum length is 64 KiB.
 ///
 /// `Display` masks the password, and the value of any option whose name suggests a secret. It also masks the user if
-/// the URL has neither a password nor `password_file`. Apart from that, its output parses to the same URL. `Debug` and
-/// the alternate form `{:#}` are meant for logs: they show only the option values that are known to be harmless.
+/// the URL has neither a password nor `password_file`. The exception is a SQL URL in a `LockConfig`, whose user is
+/// shown if it is spelled like a database role. Apart from the masks, the output parses to the same URL.
+///
+/// `Debug` and the alternate form `{:#}` are meant for logs: they show only the option values that are known to be
+/// harmless.
 ///
 /// ```
 /// use lock_core::LockUrl;
