@@ -76,8 +76,9 @@ pub(crate) async fn the_commands_of_the_comparison_run() {
 pub(crate) async fn the_steps_of_the_conformance_workflow_run() {
     let workflow: Value = serde_saphyr::from_str(&only("conformance.md", "Testing a service", "yaml")).unwrap();
     let job = &workflow["jobs"]["conformance"];
-    let mut steps = job["steps"].as_array().unwrap().iter().map(|step| step["run"].as_str().unwrap());
-    assert_valid_cargo_command(steps.next().unwrap());
+    let mut steps = job["steps"].as_array().unwrap().iter().filter_map(|step| step["run"].as_str());
+    let installation = steps.next().unwrap();
+    assert_valid_cargo_command(installation.lines().last().unwrap());
     let variables = job["env"].as_object().unwrap().iter().map(|(name, value)| format!("export {name}={value}"));
     let script = Vec::from_iter(variables.chain(steps.map(str::to_owned))).join("\n");
     let terminal = Terminal::for_code(&script).await;

@@ -4,6 +4,7 @@
 mod layers;
 mod manifests;
 mod parts;
+mod release;
 mod summary;
 
 use std::fs;

@@ -1,0 +1,41 @@
+# Runs one of the project's scripts as root on Debian, where the script installs the servers that it needs.
+name: debian
+on:
+  workflow_call:
+    inputs:
+      command:
+        type: string
+        required: true
+      timeout-minutes:
+        type: number
+        required: true
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.timeout-minutes }}
+    container:
+      # A fixed version, since a new clippy can add warnings.
+      image: rust:1.95-bookworm
+      # The tests leave orphans for process 1 to reap, and create namespaces and mounts.
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          # The compatibility tests build the releases from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: $COMMAND
+        env:
+          COMMAND: ${{ inputs.command }}
+          # The checkout belongs to the runner's user, not to the container's.
+          GIT_CONFIG_COUNT: 1
+          GIT_CONFIG_KEY_0: safe.directory
+          GIT_CONFIG_VALUE_0: "*"
