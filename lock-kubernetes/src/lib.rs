@@ -25,6 +25,9 @@
 mod access;
 mod api;
 mod config;
+#[cfg(feature = "_fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod lease;
 mod names;
 mod namespace;

@@ -35,6 +35,12 @@ pub(super) async fn load(
     Ok((name, access))
 }
 
+/// Returns the configuration of the current context in `text`, without running its credential plugin.
+#[cfg(feature = "_fuzzing")]
+pub(crate) fn parse(file: PathBuf, text: &str) -> Result<Access> {
+    Ok(select(&[Section::parse(file, text)?], None)?.access)
+}
+
 /// Returns the absolute paths of the files that kubectl would read.
 pub(super) fn default_files() -> Result<Vec<PathBuf>> {
     let files: Vec<PathBuf> = match env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {

@@ -22,12 +22,16 @@ impl Section {
         let shown = show_path(&file);
         let text =
             read_large_text(&file).map_err(|error| invalid(format!("cannot read the kubeconfig {shown}: {error}")))?;
+        Self::parse(file, &text)
+    }
+
+    pub(super) fn parse(file: PathBuf, text: &str) -> Result<Self> {
         // kubectl accepts a repeated key, as in files that were joined by hand.
         let options = serde_saphyr::options! { duplicate_keys: DuplicateKeyPolicy::LastWins };
         // The parser's error message can quote a secret, so report only the line number.
-        let documents: Vec<Value> = serde_saphyr::from_multiple_with_options(&text, options).map_err(|error| {
+        let documents: Vec<Value> = serde_saphyr::from_multiple_with_options(text, options).map_err(|error| {
             let line = error.location().map(|at| format!(" in line {}", at.line())).unwrap_or_default();
-            invalid(format!("the kubeconfig {shown} has invalid YAML{line}"))
+            invalid(format!("the kubeconfig {} has invalid YAML{line}", show_path(&file)))
         })?;
         Ok(Self { file, fields: documents.into_iter().next().unwrap_or_default() })
     }

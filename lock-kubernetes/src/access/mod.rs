@@ -6,4 +6,6 @@ mod plugin;
 mod source;
 
 pub(crate) use self::cluster_access::{Access, Authorization};
+#[cfg(feature = "_fuzzing")]
+pub(crate) use self::kubeconfig::parse as parse_kubeconfig;
 pub(crate) use self::source::{Security, Source};

@@ -1,7 +1,8 @@
-//! Fuzz targets for URLs and configuration files. Nothing here opens a connection.
+//! Fuzz targets for URLs, configuration files and kubeconfigs. Nothing here opens a connection.
 use lock_cli::fuzzing::parse_file;
 use lock_config::LockConfig;
 use lock_core::{ErrorKind, LockUrl};
+use lock_kubernetes::fuzzing::parse_kubeconfig;
 
 const SECRET: &str = "Zq7Xw9Kv";
 
@@ -52,6 +53,31 @@ pub(crate) fn check_file(text: &str) {
                 check_message(&warnings.concat());
             }
             Err(message) => check_message(&message),
+        }
+    }
+}
+
+/// Plants a secret in each credential of a kubeconfig.
+fn plant_in_kubeconfig(text: &str) -> String {
+    let mut text = text.replace(SECRET, "_");
+    // Inside a quoted string or a block scalar, a credential's key is part of another value, which an error may show.
+    if text.contains(['"', '\'', '|', '>']) {
+        return text;
+    }
+    for key in ["token", "password", "client-key-data", "value"] {
+        text = text.replace(&format!("{key}: "), &format!("{key}: {SECRET}"));
+    }
+    text.replace("://user:", &format!("://user:{SECRET}@"))
+}
+
+pub(crate) fn check_kubeconfig(text: &str) {
+    // With slashes only in URLs, each file that the text names is in the kubeconfig's directory, which does not exist.
+    let text = Vec::from_iter(text.split("://").map(|part| part.replace('/', "_"))).join("://");
+    match parse_kubeconfig("/nonexistent/config".into(), &plant_in_kubeconfig(&text)) {
+        Ok(server) => check_message(&server),
+        Err(error) => {
+            assert_eq!(error.kind(), ErrorKind::InvalidConfig, "{error}");
+            check_message(&format!("{error} {error:?}"));
         }
     }
 }

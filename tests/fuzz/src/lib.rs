@@ -1,6 +1,8 @@
 //! Properties that the parsers keep for any input. Each target panics if its input violates one.
 
 mod configuration;
+mod json_records;
+mod mysql;
 mod records;
 
 /// Checks `input` with the named target.
@@ -13,8 +15,11 @@ pub fn check(target: &str, input: &[u8]) {
     match target {
         "url" => configuration::check_url(&text),
         "config" => configuration::check_file(&text),
+        "kubeconfig" => configuration::check_kubeconfig(&text),
         "record" => records::check_server_record(input),
+        "json" => json_records::check(&text),
         "file" => records::check_file_record(input).expect("the temporary directory is writable"),
-        _ => panic!("unknown target {target:?}: expected url, config, record or file"),
+        "mysql" => mysql::check_responses(input),
+        _ => panic!("unknown target {target:?}: expected the name of a file in tests/fuzz/seeds"),
     }
 }

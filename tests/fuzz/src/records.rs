@@ -1,4 +1,4 @@
-//! Fuzz targets for the records that each backend stores.
+//! Fuzz targets for the records of Redis, Redlock, etcd, ZooKeeper and files.
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -14,11 +14,11 @@ use sha2::{Digest, Sha256};
 /// The generation under which a file record is stored.
 const GENERATION: u64 = 5;
 
-fn name() -> LockName {
+pub(crate) fn name() -> LockName {
     LockName::new("a").expect("a valid name")
 }
 
-fn check_holder(holder: &Holder) {
+pub(crate) fn check_holder(holder: &Holder) {
     if let Some(since) = holder.since {
         assert!(humantime::format_rfc3339(since).to_string().ends_with('Z'));
     }

@@ -40,3 +40,18 @@ fn no_redis_etcd_or_zookeeper_record_panics() {
 fn no_file_record_panics_or_reuses_a_token() {
     check_mutations("file", include_str!("../seeds/file"), 1000);
 }
+
+#[test]
+fn no_kubeconfig_panics_or_shows_a_planted_secret() {
+    check_mutations("kubeconfig", include_str!("../seeds/kubeconfig"), 1000);
+}
+
+#[test]
+fn no_json_record_or_lease_panics_or_admits_a_second_holder() {
+    check_mutations("json", include_str!("../seeds/json"), 3000);
+}
+
+#[test]
+fn no_mysql_response_panics_or_shows_the_password() {
+    check_mutations("mysql", include_str!("../seeds/mysql"), 500);
+}
