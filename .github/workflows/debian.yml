@@ -20,8 +20,8 @@ jobs:
     container:
       # A fixed version, since a new clippy can add warnings.
       image: rust:1.95-bookworm
-      # The tests leave orphans for process 1 to reap, and create namespaces and mounts.
-      options: --init --privileged
+      # The tests leave orphans for process 1 to reap, create namespaces and mounts, and keep server data in /dev/shm.
+      options: --init --privileged --shm-size 8g
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -32,10 +32,8 @@ jobs:
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba
+      # The checkout belongs to the runner's user. Some tests clear the environment, so only a system setting works.
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: $COMMAND
         env:
           COMMAND: ${{ inputs.command }}
-          # The checkout belongs to the runner's user, not to the container's.
-          GIT_CONFIG_COUNT: 1
-          GIT_CONFIG_KEY_0: safe.directory
-          GIT_CONFIG_VALUE_0: "*"

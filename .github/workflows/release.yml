@@ -68,10 +68,14 @@ jobs:
     # After the first five, crates.io accepts one new crate name every 10 minutes.
     timeout-minutes: 240
     environment: crates-io
+    env:
+      # The script depends on cargo's messages.
+      RUSTUP_TOOLCHAIN: "1.95"
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - run: rustup toolchain install --profile minimal "$RUSTUP_TOOLCHAIN"
       - run: scripts/release crates "$GITHUB_REF_NAME"
         env:
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}

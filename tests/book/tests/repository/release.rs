@@ -11,7 +11,7 @@ use crate::project;
 const CARGO: &str = r#"
     case $1 in
         metadata) echo '{"packages": [{"name": "a"}, {"name": "b"}, {"name": "c"}, {"name": "d", "publish": []}]}' ;;
-        info) test -e "$CARGO_HOME/registry/src/index/${5%@*}-1.2.3" ;;
+        info) test -e "$CARGO_HOME/registry/src/index/${5%@*}-1.2.3" || { echo "could not find $5" >&2; exit 101; } ;;
         publish)
             for crate in a b c; do
                 case "$* " in *"--exclude $crate "*) continue ;; esac
@@ -24,6 +24,13 @@ const CARGO: &str = r#"
             done ;;
     esac"#;
 
+/// Prints the notes and the arguments of a new release, and refuses a second one.
+const GH: &str = r#"
+    case $2 in
+        view) test -e "$HOME/release" && echo false ;;
+        create) mkdir "$HOME/release"; cat; echo "$@" ;;
+    esac"#;
+
 const COMMIT: &str = "git -c user.name=test -c user.email=test@localhost commit -q --allow-empty -m change";
 
 /// Runs the shell command `script` in a new repository at version 1.2.3.
@@ -32,7 +39,7 @@ fn release(script: &str) -> (Output, TempDir) {
     let home = directory.path();
     fs::create_dir_all(home.join("registry/src/index")).unwrap();
     fs::create_dir(home.join("scripts")).unwrap();
-    fs::write(home.join("Cargo.toml"), "version = \"1.2.3\"\n").unwrap();
+    fs::write(home.join("Cargo.toml"), "version = \"1.2.3\"\nrepository = \"https://example.com\"\n").unwrap();
     fs::write(home.join("CHANGELOG.md"), "## 1.2.3\n### Fixed\nnew\n## 1.2.2\nold\n").unwrap();
     fs::write(home.join("calls"), "").unwrap();
 
@@ -40,7 +47,7 @@ fn release(script: &str) -> (Output, TempDir) {
     shell.env_clear().env("HOME", home).env("CARGO_HOME", home).current_dir(home);
     shell.env("PATH", format!("{}:{}", home.display(), env::var("PATH").unwrap()));
     shell.env("REFUSAL", "status 429 Too Many Requests").env("RELEASE", project("scripts/release"));
-    for (name, body) in [("cargo", CARGO), ("sleep", r#"echo wait >>"$HOME/calls""#), ("gh", r#"cat; echo "$@""#)] {
+    for (name, body) in [("cargo", CARGO), ("sleep", r#"echo wait >>"$HOME/calls""#), ("gh", GH)] {
         fs::write(home.join(name), format!("#!/bin/sh -e\n{body}\n")).unwrap();
         fs::set_permissions(home.join(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
@@ -80,10 +87,11 @@ fn a_release_does_not_mix_crates_of_two_commits() {
 }
 
 #[test]
-fn a_tag_must_match_the_version_and_the_changelog() {
+fn a_release_needs_a_matching_tag_a_changelog_and_a_repository() {
     for (script, message) in [
         ("scripts/release crates v1.2.4", "Cargo.toml has version 1.2.3"),
         ("sed -i 's/1.2.3/& (main branch)/' CHANGELOG.md; scripts/release crates v1.2.3", "CHANGELOG.md has no"),
+        ("sed -i 's|https://example.com||' Cargo.toml; scripts/release crates v1.2.3", "set repository"),
     ] {
         let (output, directory) = release(script);
         assert_failed(&output, message);
@@ -92,10 +100,11 @@ fn a_tag_must_match_the_version_and_the_changelog() {
 }
 
 #[test]
-fn the_binaries_are_uploaded_with_their_checksums_and_the_changes() {
+fn the_binaries_are_uploaded_once_with_their_checksums_and_the_changes() {
     let (output, _directory) = release(
         "mkdir dist; touch dist/lockctl-1.2.3-x86_64-linux.tar.gz dist/lockctl_1.2.3_amd64.deb
-         scripts/release binaries v1.2.3 dist; cd dist; sha256sum --check SHA256SUMS",
+         scripts/release binaries v1.2.3 dist; scripts/release binaries v1.2.3 dist
+         cd dist; sha256sum --check SHA256SUMS",
     );
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && stdout.starts_with("### Fixed\nnew\nrelease create v1.2.3 "), "{output:?}");
