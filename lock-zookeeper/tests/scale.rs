@@ -1,4 +1,4 @@
-//! One client with 30,000 locks on three servers. Run by `scripts/test --full scale`.
+//! One client with 30,000 locks on three servers. Run by `scripts/test --full slow`.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 use std::net::SocketAddr;
