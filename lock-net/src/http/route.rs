@@ -128,6 +128,7 @@ fn is_exempt(no_proxy: &str, server: &Address) -> bool {
         return true;
     }
     let hosts = entries.map(|entry| entry.strip_suffix(&port).unwrap_or(entry).trim_matches(['*', '[', ']']));
+    #[allow(deprecated, reason = "its replacements require hyper-util 0.1.23")]
     let matcher = Matcher::builder().https("proxy").no(Vec::from_iter(hosts).join(",")).build();
     format!("https://{server}").parse::<Uri>().is_ok_and(|uri| matcher.intercept(&uri).is_none())
 }
