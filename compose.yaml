@@ -1,4 +1,4 @@
-# Servers for trying one job on several backends. They listen only on loopback, and have no TLS and public passwords.
+# Servers for trying one job on several backends. They listen only on loopback, since they are not secured.
 #
 #   docker compose up --detach --wait
 #   lockctl run hello --url URL -- printenv LOCK_TOKEN

@@ -4,7 +4,7 @@ use lock_config::LockConfig;
 use lock_core::{ErrorKind, LockUrl};
 use lock_kubernetes::fuzzing::parse_kubeconfig;
 
-const SECRET: &str = "Zq7Xw9Kv";
+pub(crate) const SECRET: &str = "Zq7Xw9Kv";
 
 /// Plants a secret at each place in `text` where a password would be.
 fn plant(text: &str) -> String {

@@ -11,24 +11,27 @@ use percent_encoding::percent_decode;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 
+use crate::configuration::SECRET;
 use crate::records::name;
-
-const PASSWORD: &str = "Zq7Xw9Kv";
 
 /// How often the server yields to the client before it concludes that the client is waiting too.
 const YIELDS: usize = 20;
 
 /// A call may fail, but must not panic, hang, or show the password.
 pub(crate) fn check_responses(script: &[u8]) {
-    if let Err(error) = run_against(script) {
-        assert!(!format!("{error} {error:?}").contains(PASSWORD), "the password is shown: {error:?}");
+    // The fuzzer can learn the password from comparisons, and an error may quote the server's own message.
+    let server_sends_password = percent_decode(script).decode_utf8_lossy().contains(SECRET);
+    if let Err(error) = run_against(script)
+        && !server_sends_password
+    {
+        assert!(!format!("{error} {error:?}").contains(SECRET), "the password is shown: {error:?}");
     }
 }
 
 fn run_against(script: &[u8]) -> Result<()> {
     let directory = tempfile::tempdir().expect("the temporary directory is writable");
     let socket = directory.path().join("socket");
-    let url = format!("mysql://app:{PASSWORD}@/shop?socket={}", socket.display());
+    let url = format!("mysql://app:{SECRET}@/shop?socket={}", socket.display());
     let config = MySqlConfig::from_url(&url.parse().expect("a valid URL")).expect("valid options");
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(async {
         let listener = UnixListener::bind(&socket).expect("a new socket");
