@@ -36,17 +36,15 @@ pub(super) fn lock(slots: &Slots) -> Lock {
         first => format!("{name}/gate/{first}"),
     });
     gate.options.hold = HoldOptions::default();
-    if slots.count > 1 {
-        let mut label = format!("[{} permits]", slots.count);
-        if let Some(own) = &gate.options.label {
-            label.push(' ');
-            label.push_str(own);
-        }
-        while label.len() > LABEL_MAX {
-            label.pop();
-        }
-        gate.options.label = Some(label);
+    let mut label = format!("[{} permits]", slots.count);
+    if let Some(own) = &gate.options.label {
+        label.push(' ');
+        label.push_str(own);
     }
+    while label.len() > LABEL_MAX {
+        label.pop();
+    }
+    gate.options.label = Some(label);
     let capabilities = slots.template.client.capabilities();
     // Shorten the gate's TTL only if each claim has its own TTL. If TTLs belong to sessions, a shorter TTL would need a
     // second session.
