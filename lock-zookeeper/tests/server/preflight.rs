@@ -9,7 +9,8 @@ use crate::support::{Ensemble, backend};
 pub(crate) async fn preflight_reports_a_low_limit_a_foreign_server_and_a_failed_server() {
     let (ensemble, other) = tokio::join!(Ensemble::start_three(), Ensemble::start_with("maxSessionTimeout=60000\n"));
     let found = other.backend().preflight(USUAL_TTL).await;
-    assert!(found.iter().all(|finding| finding.level == Level::Good), "{found:?}");
+    let remarks = Vec::from_iter(found.iter().filter(|finding| finding.level != Level::Good));
+    assert!(matches!(remarks[..], [note] if note.level == Level::Note && note.check == "ensemble"), "{found:?}");
     assert_eq!(other.plain.list_children("/lock").await.unwrap(), [""; 0]);
     // The servers' default limit is below the default TTL.
     for (requested, level) in [(USUAL_TTL, Level::Warning), (Duration::from_secs(24), Level::Good)] {
