@@ -1,5 +1,5 @@
 //! Acquires a lock: puts the claim's key into the queue, and checks whether a conflicting key is ahead of it.
-use etcd_client::{Compare, CompareOp, GetOptions, PutOptions, ResponseHeader, Txn, TxnOp};
+use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, PutOptions, ResponseHeader, Txn, TxnOp};
 use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, FencingToken, Grant, Mode, Result};
 
 use super::{ClaimState, MAX_TRIES, grant_time, release};
@@ -26,12 +26,18 @@ struct Acquire<'a> {
 }
 
 /// How up to date a read has to be.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum Consistency {
     /// A quorum confirms the response.
     Linearizable,
     /// The member responds from its own state, without a round trip to the others.
     Serializable,
+}
+
+/// A claim's key, and what is ahead of it in the queue.
+struct Position {
+    own: KeyValue,
+    ahead: Ahead,
 }
 
 /// When a claim's key may be put into the queue.
@@ -85,6 +91,29 @@ impl Acquire<'_> {
         // just after the grant. So a serializable read is enough, unless the lease needs a renewal, which a quorum has
         // to confirm.
         let consistency = if freshness == Freshness::Recent { at_least } else { Consistency::Linearizable };
+        let mut position = self.read_position(state, freshness, consistency).await?;
+        // Any other response needs a quorum too, since a lagging member still has keys that were released.
+        let is_first = matches!(position, Some(Position { ahead: Ahead::NoConflict, .. }));
+        if consistency == Consistency::Serializable && !is_first {
+            position = self.read_position(state, freshness, Consistency::Linearizable).await?;
+        }
+        let Some(Position { own, ahead }) = position else { return Ok(None) };
+
+        let attempt = self.decide(ahead, state, freshness).await?;
+        if matches!(attempt, Attempt::Granted(_)) {
+            grant_time::update(store, claim, &own);
+        }
+        Ok(Some(attempt))
+    }
+
+    /// Returns `None` if the claim's key is missing, or if its lease may have expired.
+    async fn read_position(
+        &self,
+        state: ClaimState,
+        freshness: Freshness,
+        consistency: Consistency,
+    ) -> Result<Option<Position>> {
+        let Self { store, claim, .. } = *self;
         let txn = recheck_txn(&store.keys, claim, state.created, consistency);
         let Some(response) = self.transact(state.lease, freshness, txn).await? else { return Ok(None) };
         let reads = reads(&response.value);
@@ -93,12 +122,7 @@ impl Acquire<'_> {
         if own.lease() != state.lease.id || own.create_revision() != state.created {
             return Ok(None);
         }
-
-        let attempt = self.decide(Ahead::parse(&store.keys, claim, ahead), state, freshness).await?;
-        if matches!(attempt, Attempt::Granted(_)) {
-            grant_time::update(store, claim, own);
-        }
-        Ok(Some(attempt))
+        Ok(Some(Position { own: own.clone(), ahead: Ahead::parse(&store.keys, claim, ahead) }))
     }
 
     /// Puts the claim's key into the queue. Returns `None` if the key is already there, or if the lease has expired.

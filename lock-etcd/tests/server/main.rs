@@ -77,6 +77,7 @@ fn main() -> ExitCode {
         versions::the_lock_service_rechecks_its_key_since_3_5,
     ];
     let topologies = Extra::TOPOLOGIES.tests(tests![
+        waiting::a_waiter_on_a_lagging_member_is_not_refused_after_the_release,
         outages::a_crashed_member_costs_no_lock_and_delays_acquires_by_one_election,
         outages::a_paused_member_costs_no_lock_and_delays_acquires_by_one_election,
         listing::fifty_thousand_locks_are_listed_with_the_default_timeout,

@@ -2,10 +2,10 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use etcd_client::DeleteOptions;
+use etcd_client::{Client, DeleteOptions};
 use lock_core::{Attempt, Backend, Claim, LockClient, LossReason, Watching};
 use lock_etcd::EtcdBackend;
-use lock_lab::{Relay, acquires, soon};
+use lock_lab::{PeerNetwork, Relay, acquires, soon};
 use lock_matrix::until;
 use tokio::time::{sleep, timeout};
 
@@ -153,4 +153,30 @@ pub(crate) async fn a_waiter_whose_key_was_deleted_does_not_acquire_beside_a_lat
     etcd.plain.kv_client().delete("lock/a/", Some(DeleteOptions::new().with_prefix())).await.unwrap();
     acquires(&backend, &mut claim("a")).await;
     assert!(!retry(&backend, &mut waiter).await);
+}
+
+pub(crate) async fn a_waiter_on_a_lagging_member_is_not_refused_after_the_release() {
+    // The partition is much shorter than the election timeout, so the follower keeps serving serializable reads.
+    let (network, servers) = PeerNetwork::etcd(|setup, _| setup.with_args(["--election-timeout=5000"])).await.unwrap();
+    let mut is_leader = Vec::new();
+    for server in &servers {
+        let status = Client::connect([server.address().to_string()], None).await.unwrap().status().await.unwrap();
+        is_leader.push(status.leader() == status.header().unwrap().member_id());
+    }
+    let leader = is_leader.iter().position(|is_leader| *is_leader).unwrap();
+    let follower = (leader + 1) % servers.len();
+    let on_leader = EtcdBackend::new(config([servers[leader].address()]));
+    let on_follower = EtcdBackend::new(config([servers[follower].address()]));
+
+    let mut holder = claim("a");
+    acquires(&on_leader, &mut holder).await;
+    let mut waiter = enqueue(&on_follower).await;
+    network.partition(follower);
+    on_leader.release(&holder).await.unwrap();
+    let heal = async {
+        sleep(Duration::from_millis(300)).await;
+        network.heal();
+    };
+    let (is_granted, ()) = tokio::join!(retry(&on_follower, &mut waiter), heal);
+    assert!(is_granted);
 }
