@@ -41,7 +41,9 @@ fn main() -> ExitCode {
 }
 
 fn suite(name: &str, settings: &'static [&str], access: Access) -> Suite {
-    SUBJECT.suite(name, move || start(settings, access)).with_parallelism(16)
+    // Two cores can run about 16 cases, which the four suites of the full tier have to share.
+    let parallelism = if Extra::enabled() { 4 } else { 16 };
+    SUBJECT.suite(name, move || start(settings, access)).with_parallelism(parallelism)
 }
 
 async fn start(settings: &[&str], access: Access) -> Result<Service, ServerError> {

@@ -14,6 +14,7 @@ mod results;
 pub(crate) mod run;
 pub(crate) mod seed;
 pub(crate) mod service;
+mod slots;
 mod summary;
 #[cfg(test)]
 mod tests;

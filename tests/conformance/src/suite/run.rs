@@ -12,6 +12,7 @@ use crate::process::child::{ADDRESS, serve};
 use crate::suite::arguments::{HELP, Options};
 use crate::suite::failure::Outcome;
 use crate::suite::results::{Results, in_ci};
+use crate::suite::slots::Slots;
 use crate::suite::{former_names, json, junit, summary};
 use crate::{Case, Suite};
 
@@ -22,6 +23,7 @@ const EXPECTED_SKIPS_TEST: &str = "suite::the_skipped_cases_are_the_expected_one
 struct SuiteRun {
     suite: Suite,
     results: Results,
+    slots: Slots,
 }
 
 impl Suite {
@@ -47,7 +49,7 @@ impl Suite {
     /// Runs several suites concurrently, like [`run`](Self::run).
     ///
     /// Use this to test a backend against several configurations of its service. Each case name is prefixed with the
-    /// name of its suite.
+    /// name of its suite, and each suite keeps its own [parallelism](Self::with_parallelism).
     ///
     /// Child processes connect with the [`with_processes`](Self::with_processes) function of the first suite.
     pub fn run_together(suites: impl IntoIterator<Item = Self>) -> ExitCode {
@@ -89,18 +91,19 @@ fn run(suites: impl IntoIterator<Item = Suite>, command_line: impl IntoIterator<
     if options.rest.iter().any(|argument| argument == "--help" || argument == "-h") {
         println!("{HELP}");
     }
+    let mut arguments = Arguments::from_iter(&options.rest);
     let runs = Vec::from_iter(suites.into_iter().map(|mut suite| {
         suite.version = options.version.unwrap_or(suite.version);
         suite.is_strict |= options.is_strict;
-        Arc::new(SuiteRun { suite, results: Results::default() })
+        let slots = Slots::new(arguments.test_threads.unwrap_or(suite.parallelism).max(1));
+        Arc::new(SuiteRun { suite, results: Results::default(), slots })
     }));
-    let mut arguments = Arguments::from_iter(&options.rest);
     for filter in arguments.filter.iter_mut().chain(&mut arguments.skip) {
         *filter = former_names::updated(filter);
     }
     arguments.test_threads.get_or_insert(runs.iter().map(|run| run.suite.parallelism).sum());
     let prefix = |suite: &Suite| if runs.len() == 1 { String::new() } else { format!("{}::", suite.name) };
-    let tests = Vec::from_iter(runs.iter().flat_map(|run| build_tests(run, &prefix(&run.suite), &arguments)));
+    let tests = interleave(runs.iter().map(|run| build_tests(run, &prefix(&run.suite), &arguments)));
     let matches_nothing = tests.iter().all(|test| arguments.is_filtered_out(test));
     let mut status = libtest_mimic::run(&arguments, tests).exit_code();
 
@@ -137,6 +140,13 @@ fn write_report(file: &Path, text: &str) -> io::Result<()> {
     fs::write(file, text)
 }
 
+/// Takes one test from each suite in turn, so that all suites make progress.
+fn interleave(suites: impl Iterator<Item = Vec<libtest_mimic::Trial>>) -> Vec<libtest_mimic::Trial> {
+    let mut tests = Vec::from_iter(suites.flat_map(|tests| tests.into_iter().enumerate()));
+    tests.sort_by_key(|(position, _)| *position);
+    Vec::from_iter(tests.into_iter().map(|(_, test)| test))
+}
+
 /// Returns a suite's tests, with `prefix` before their names.
 fn build_tests(run: &Arc<SuiteRun>, prefix: &str, arguments: &Arguments) -> Vec<libtest_mimic::Trial> {
     let test_for_case = |case: &'static Case| {
@@ -147,7 +157,8 @@ fn build_tests(run: &Arc<SuiteRun>, prefix: &str, arguments: &Arguments) -> Vec<
         let name = format!("{prefix}{}", case.name());
         let run = Arc::clone(run);
         let test = libtest_mimic::Trial::ignorable_test(name.clone(), move || {
-            let SuiteRun { suite, results } = &*run;
+            let SuiteRun { suite, results, slots } = &*run;
+            let _slot = slots.acquire();
             let outcome = results.record(&case.name(), case.since, |retries| {
                 suite.run_case(case, |failure| {
                     summary::print_retry(&name, &failure);
@@ -212,9 +223,30 @@ fn completion(outcome: Outcome, in_ci: bool) -> Result<Completion, Failed> {
 
 #[cfg(test)]
 mod tests {
+    use std::convert::Infallible;
+    use std::sync::Mutex;
+    use std::thread;
+    use std::time::Duration;
+
     use lock_core::MemoryBackend;
 
     use super::*;
+
+    #[test]
+    fn a_suite_keeps_its_parallelism_beside_a_suite_with_more() {
+        static ALONE: Mutex<()> = Mutex::new(());
+        // With paused time, each case starts its own service.
+        let start = || {
+            let _alone = ALONE.try_lock().expect("two cases run concurrently");
+            thread::sleep(Duration::from_millis(20));
+            let store = MemoryBackend::new();
+            Ok::<_, Infallible>(move || store.clone())
+        };
+        let serial = Suite::starting("serial", start).with_paused_time().with_parallelism(1);
+        let other = Suite::new("other", MemoryBackend::new).with_parallelism(8);
+        let arguments = ["program", "--quiet", "--fail-if-empty", "serial::7_no_trace::"].map(OsString::from);
+        assert_eq!(run([serial, other], arguments), ExitCode::SUCCESS);
+    }
 
     #[test]
     fn a_missing_service_is_a_failure_only_in_ci() {
