@@ -1,6 +1,7 @@
 //! The requests and connections of one `lockctl run -n job true` with a new name, at a round trip of 50 ms.
 //!
 //! Each test also prints its row of the table in `docs/performance.md`. The time is not checked.
+use std::env;
 use std::time::Duration;
 
 use lock_core::Clock;
@@ -60,13 +61,17 @@ pub(super) async fn a_short_job_does_little_more_than_lock(kind: Kind) {
         let locks = Locks::at(format!("kubernetes://default?server=http://{}", relay.address()));
         measure("kubernetes", &relay, |args| locks.lockctl(args)).await
     } else {
-        let locks = Locks::at(service.url());
+        // MySQL, unlike MariaDB, offers TLS by default.
+        let url = if kind == Kind::MySql { service.url_with("ssl-mode=DISABLED") } else { service.url() };
+        let locks = Locks::at(url);
         measure(&kind.scheme(), &service.relays[0], |args| locks.lockctl(args)).await
     };
     let (requests, connections) = match kind {
         Kind::Redis => (5, 1),
         Kind::Redlock | Kind::Kubernetes => (6, 1),
         Kind::Postgres => (8, 1),
+        // On MySQL, the check for a replica needs its own request.
+        Kind::MySql if env::var_os("LOCK_TEST_MYSQLD").is_some() => (10, 1),
         Kind::MySql => (9, 1),
         Kind::S3 => (18, 5),
         // Pipelined requests and HTTP/2 frames may or may not share a write.
