@@ -233,6 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[expect(clippy::disallowed_methods, reason = "a service starts synchronously")]
     fn a_suite_keeps_its_parallelism_beside_a_suite_with_more() {
         static ALONE: Mutex<()> = Mutex::new(());
         // With paused time, each case starts its own service.
