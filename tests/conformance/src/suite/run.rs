@@ -103,7 +103,7 @@ fn run(suites: impl IntoIterator<Item = Suite>, command_line: impl IntoIterator<
     }
     arguments.test_threads.get_or_insert(runs.iter().map(|run| run.suite.parallelism).sum());
     let prefix = |suite: &Suite| if runs.len() == 1 { String::new() } else { format!("{}::", suite.name) };
-    let tests = interleave(runs.iter().map(|run| build_tests(run, &prefix(&run.suite), &arguments)));
+    let tests = interleave(Vec::from_iter(runs.iter().map(|run| build_tests(run, &prefix(&run.suite), &arguments))));
     let matches_nothing = tests.iter().all(|test| arguments.is_filtered_out(test));
     let mut status = libtest_mimic::run(&arguments, tests).exit_code();
 
@@ -140,11 +140,18 @@ fn write_report(file: &Path, text: &str) -> io::Result<()> {
     fs::write(file, text)
 }
 
-/// Takes one test from each suite in turn, so that all suites make progress.
-fn interleave(suites: impl Iterator<Item = Vec<libtest_mimic::Trial>>) -> Vec<libtest_mimic::Trial> {
-    let mut tests = Vec::from_iter(suites.flat_map(|tests| tests.into_iter().enumerate()));
-    tests.sort_by_key(|(position, _)| *position);
-    Vec::from_iter(tests.into_iter().map(|(_, test)| test))
+/// Takes one test from each suite in turn, so that all suites make progress. Each suite starts at a different test, so
+/// that their CPU-heavy cases do not coincide.
+fn interleave(suites: Vec<Vec<libtest_mimic::Trial>>) -> Vec<libtest_mimic::Trial> {
+    let count = suites.len();
+    let mut numbered = Vec::new();
+    for (index, mut tests) in suites.into_iter().enumerate() {
+        let start = tests.len() * index / count;
+        tests.rotate_left(start);
+        numbered.extend(tests.into_iter().enumerate());
+    }
+    numbered.sort_by_key(|(position, _)| *position);
+    Vec::from_iter(numbered.into_iter().map(|(_, test)| test))
 }
 
 /// Returns a suite's tests, with `prefix` before their names.
