@@ -126,8 +126,8 @@ impl Requests for GrantedLock {
     async fn raise_mark(&self, to: Mark) -> Result<Mark> {
         let name = mark::name_for(self.guard.name())?;
         let raised = self.retry(|| self.lock.client.raise_watermark(&name, to.0)).await;
-        let name = self.guard.name();
-        raised.map(Mark).map_err(|error| error.in_context(format_args!("the takeover mark of lock {name:?}")))
+        let lock_name = self.guard.name();
+        raised.map(Mark).map_err(|error| error.in_context(format_args!("the takeover mark of lock {lock_name:?}")))
     }
 
     async fn confirm(&self) -> Result<()> {
