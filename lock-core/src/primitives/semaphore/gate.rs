@@ -36,15 +36,18 @@ pub(super) fn lock(slots: &Slots) -> Lock {
         first => format!("{name}/gate/{first}"),
     });
     gate.options.hold = HoldOptions::default();
-    let mut label = format!("[{} permits]", slots.count);
-    if let Some(own) = &gate.options.label {
-        label.push(' ');
-        label.push_str(own);
+    // The released format has no limit in the label of a waiter with one permit.
+    if slots.count > 1 {
+        let mut label = format!("[{} permits]", slots.count);
+        if let Some(own) = &gate.options.label {
+            label.push(' ');
+            label.push_str(own);
+        }
+        while label.len() > LABEL_MAX {
+            label.pop();
+        }
+        gate.options.label = Some(label);
     }
-    while label.len() > LABEL_MAX {
-        label.pop();
-    }
-    gate.options.label = Some(label);
     let capabilities = slots.template.client.capabilities();
     // Shorten the gate's TTL only if each claim has its own TTL. If TTLs belong to sessions, a shorter TTL would need a
     // second session.
@@ -76,23 +79,26 @@ pub(super) async fn untried(slots: &Slots) -> Untried {
     // The slots to sample, highest first. Each sample continues where the previous one stopped.
     let mut candidates = (slots.first + 1..slots.count).rev().cycle();
     let mut delay = FIRST_READ;
+    let mut found_free = None;
     loop {
         sleep(delay).await;
         delay = jitter(READ_INTERVAL, fastrand::f32());
+        let was_free = found_free.take();
         // Ignore an error here: the concurrent wait for the gate reports an outage.
         let Ok(Some(holder)) = gate.inspect().await else { continue };
         match limit_of(&holder) {
             Some(limit) if (slots.first + 1..slots.count).contains(&limit) => return Untried::From(limit),
             Some(_) => {}
-            // The holder states no limit, so check whether it leaves a free slot unused.
+            // The holder states no limit, so check whether a free slot stays unused. The gate may change hands
+            // meanwhile.
             None => {
-                let sample = candidates.by_ref().take(SAMPLE.min(slots.count - slots.first - 1));
-                let Some(slot) = free_slot(slots, sample).await else { continue };
-                sleep(SWEEP_TIME).await;
-                if let Ok(Some(current)) = gate.inspect().await
-                    && current.owner == holder.owner
-                {
+                if let Some(slot) = was_free {
                     return Untried::Slot(slot);
+                }
+                let sample = candidates.by_ref().take(SAMPLE.min(slots.count - slots.first - 1));
+                found_free = free_slot(slots, sample).await;
+                if found_free.is_some() {
+                    delay = SWEEP_TIME;
                 }
             }
         }
@@ -100,7 +106,7 @@ pub(super) async fn untried(slots: &Slots) -> Untried {
 }
 
 /// Parses the limit from a label with `[N permits]`, which may follow the marker of a migration. Returns `None` if the
-/// label states no limit, as with a client built from commit 98077d3.
+/// label states no limit, as with a limit of one, or a client built from commit 98077d3.
 fn limit_of(holder: &Holder) -> Option<usize> {
     let label = holder.label.as_deref()?;
     let (before_unit, _) = label.split_once(" permits]")?;

@@ -273,12 +273,14 @@ async fn waiters_with_a_higher_limit_pass_one_with_a_lower_limit_in_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_waiter_with_a_limit_of_one_is_passed_as_quickly_as_others() {
+async fn waiters_with_a_limit_of_one_are_passed_although_the_gate_changes_hands() {
     let locks = TestLocks::new();
     let _held = fill(&locks, 1).await;
-    let _waiting = tokio::spawn(locks.client().semaphore("gpu", 1).acquire());
-    settle().await;
-    let permit = locks.client().semaphore("gpu", 2).wait(SECOND / 5).await.unwrap();
+    for seconds in 1..10 {
+        tokio::spawn(locks.client().semaphore("gpu", 1).try_acquire_for(SECOND * seconds));
+        settle().await;
+    }
+    let permit = locks.client().semaphore("gpu", 2).wait(SECOND * 3).await.unwrap();
     assert_eq!(permit.slot(), 1);
 }
 
