@@ -1,6 +1,7 @@
 //! `inspect`, `list` and `queued_claims` report the current state, and change nothing.
 use std::time::Duration;
 
+use futures_util::{StreamExt, stream};
 use lock_core::{Backend, ErrorKind, LockName, Mode};
 use tokio::time::sleep;
 
@@ -113,14 +114,16 @@ async fn names_are_listed_in_the_order_of_their_bytes(t: &Trial) {
 async fn many_held_locks_are_all_listed(t: &Trial) {
     let one = t.contender();
     let count = t.capped_count(300);
-    let acquired = (0..count).map(|number| {
+    let acquires = stream::iter(0..count).map(|number| {
         let mut holder = one.sibling_for(&t.name_with(format_args!("/{number}")));
-        tokio::spawn(async move {
+        async move {
             holder.acquires().await;
             holder.valid_until()
-        })
+        }
     });
-    let first_expiry = t.join_all(acquired).await.into_iter().min();
+    // A busy service cannot grant all locks within the backend's request timeout, which the time scale does not change.
+    let expiries: Vec<_> = acquires.buffer_unordered(16).collect().await;
+    let first_expiry = expiries.into_iter().min();
     let listed = listed_names(t).await.len();
     if listed < count && first_expiry.is_some_and(|expiry| expiry <= t.clock().now()) {
         too_slow("the first lease expired before all locks were listed");
