@@ -1,8 +1,9 @@
 //! During an outage, no call hangs, a missing response is never treated as a result, and a lease expires on time.
+use std::pin::pin;
 use std::time::Duration;
 
 use lock_core::{ErrorKind, LeaseState, Lock, LockGuard, LossReason};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::Trial;
 use crate::suite::case::cases;
@@ -217,11 +218,18 @@ async fn a_connection_that_fell_silent_is_replaced(t: &Trial) {
     let (client, link) = t.client_over_link();
     let ttl = (t.double_ttl() * 2).min(t.capabilities().ttl_max);
     let (guard, rival) = guard_and_rival(t, &client, Network::Forgotten, ttl).await;
+    let control = t.lock().acquires().await;
     link.set(Network::Forgotten);
     let lease = guard.lease();
-    // Wait for two extensions, since the response to the first may already have been in flight.
-    for _ in 0..2 {
-        lease.deadline_moved(lease.deadline()).await;
+    let extended = async {
+        // Wait for two extensions, since the response to the first may already have been in flight.
+        for _ in 0..2 {
+            lease.deadline_moved(lease.deadline()).await;
+        }
+    };
+    let slowest = slowest_extension_during(t, &control, extended).await;
+    if !guard.is_held() && slowest > t.op_timeout() / 2 {
+        too_slow(format_args!("a lease expired, but even an extension over a healthy network took {slowest:?}"));
     }
     ensure!(guard.is_held(), "the client lost its lock (TTL {ttl:?}) although new connections work: {guard:?}");
     guard.excludes(&rival).await;
@@ -230,6 +238,20 @@ async fn a_connection_that_fell_silent_is_replaced(t: &Trial) {
     guard.releases().await;
     rival.acquires_and_releases().await;
     link.set(Network::Healthy);
+}
+
+/// Keeps extending `guard` until `event` completes, and returns the duration of the slowest extension.
+async fn slowest_extension_during(t: &Trial, guard: &LockGuard, event: impl Future<Output = ()>) -> Duration {
+    let mut event = pin!(event);
+    let mut slowest = Duration::ZERO;
+    loop {
+        let sent = t.clock().now();
+        t.retry_while_unavailable(|| guard.extend(guard.ttl())).await;
+        slowest = slowest.max(t.clock().now().since(sent));
+        if timeout(t.op_timeout() / 2, &mut event).await.is_ok() {
+            return slowest;
+        }
+    }
 }
 
 /// Field case A22: the TTL is measured from before the request was sent, so a slow response consumes part of it.
