@@ -40,8 +40,9 @@ fn main() -> ExitCode {
     Suite::run_together(suites)
 }
 
+/// Ten of these suites run together, and with two cases each they already keep two cores busy.
 fn topology(name: &str, start: impl AsyncFn() -> Result<Service, ServerError> + Send + Sync + 'static) -> Suite {
-    SUBJECT.suite(&Extra::TOPOLOGIES.tag(name), start).with_parallelism(8)
+    SUBJECT.suite(&Extra::TOPOLOGIES.tag(name), start).with_parallelism(2)
 }
 
 /// Starts a dedicated server, which the suite may restart.
