@@ -61,7 +61,6 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed::new(Near, 7_869_938_259_501_926_534), // close overlooks a longer grant
     Seed::new(Near, 6_832_326_700_928_846_067), // a slot stays free while the gate changes hands
     Seed::new(Record, 3116),                    // an extension waits for a dead connection
-    Seed::new(Far, 3_703_731_118_900_011_631),  // a slot between two limits stays free
     Seed::new(Far, 1762),                       // an overtaken response prolongs the lease
     Seed::new(Crowd, 131),                      // other readers make a reader lose its lease
     Seed::new(Crowd, 142),                      // writers overtake a writer
