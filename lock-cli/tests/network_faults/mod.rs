@@ -21,6 +21,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_servers(the_whole_suite_passes);
     tests.on_each(the_whole_suite_passes_over_tls).only(&[Redis]);
     tests.on_servers(the_cases_with_faults_pass_far_from_the_server);
+    tests.on_each(a_case_is_retried_if_the_grants_of_its_process_arrive_too_late).only(&[Redis]);
 }
 
 /// Runs the suite while another client holds a lock, which it must keep. Returns the cases of the report.
@@ -67,6 +68,15 @@ async fn the_cases_with_faults_pass_far_from_the_server(kind: Kind) {
     let others = Vec::from_iter(others.map(|case| format!("--skip={}", case.name())));
     let arguments = Vec::from_iter(["--", "--exact"].into_iter().chain(others.iter().map(String::as_str)));
     assert_no_case_lacks_a_link(&conform(&service.url(), &arguments).await);
+}
+
+/// The round trip exceeds the shortest TTL of the first attempt, so a child process never gets a valid grant.
+async fn a_case_is_retried_if_the_grants_of_its_process_arrive_too_late(kind: Kind) {
+    let round_trip = Some(Duration::from_millis(350));
+    let service = Deployment::start_with(kind, Options { round_trip, ..Options::default() }).await.unwrap();
+    let cases = conform(&service.url(), &["the_lock_of_a_process_that_ends_without_a_release"]).await;
+    let case = cases.iter().find(|case| case["outcome"] == "passed").unwrap();
+    assert!(case["retries"][0].to_string().contains("grants arrive after their TTL"), "{case}");
 }
 
 async fn the_whole_suite_passes(kind: Kind) {

@@ -117,8 +117,17 @@ async fn run_processes(t: &Trial, seed: Seed, processes: usize, faults: usize, c
     for _ in 0..processes {
         pool.start_process();
     }
+    let mut has_only_late_grants = false;
     for _ in 0..faults {
-        pool.pause_or_kill_holder(&mut rng).await;
+        sleep(t.ttl().mul_f64(rng.f64() / 2.0)).await;
+        match timeout(t.wait_limit(), pool.next_holder()).await {
+            Ok(holder) => pool.pause_or_kill(holder, &mut rng).await,
+            Err(_) if pool.processes.iter().any(|worker| worker.request.has_late_grants()) => {
+                has_only_late_grants = true;
+                break;
+            }
+            Err(_) => pool.fail_without_grant(),
+        }
     }
     let last_fault = t.clock().now();
     let failures = pool.finish().await;
@@ -127,6 +136,9 @@ async fn run_processes(t: &Trial, seed: Seed, processes: usize, faults: usize, c
     // Wait until the claims of the killed processes have expired.
     t.clock().sleep_until(last_fault + late + lives).await;
     check_history(t, pool.lines, prober.finish(t).await, ttl, seed);
+    if has_only_late_grants {
+        too_slow(format_args!("grants arrive after their TTL; failed tasks: {failures:?}; {seed}"));
+    }
     ensure!(failures.is_empty(), "{}; {seed}", failures.join("; "));
     ensure_all_are_free(t, &names).await;
 }
@@ -174,11 +186,9 @@ impl<'a> ProcessPool<'a> {
         self.processes.push(Worker { number, process, request });
     }
 
-    /// Waits for a process to acquire a lock, and then kills it or pauses it for a while.
-    async fn pause_or_kill_holder(&mut self, rng: &mut Rng) {
-        sleep(self.t.ttl().mul_f64(rng.f64() / 2.0)).await;
+    /// Kills the process with the number `holder`, or pauses it for a while.
+    async fn pause_or_kill(&mut self, holder: u32, rng: &mut Rng) {
         let t = self.t;
-        let Ok(holder) = timeout(t.wait_limit(), self.next_holder()).await else { self.fail_without_grant() };
         let is_holder = |worker: &Worker| worker.number == holder;
         let Some(index) = self.processes.iter().position(is_holder) else { return };
         let should_kill = rng.bool();

@@ -67,6 +67,7 @@ pub(crate) fn serve(backend: Instance) -> ExitCode {
     let reader = executor.clone();
     // A dedicated thread ends the process at the end of the input, even if the runtime is blocked.
     std::thread::spawn(move || reader.read_requests(&sender));
+    runtime.spawn(executor.clone().report_late_grants());
     runtime.block_on(async {
         while let Some(request) = requests.recv().await {
             tokio::spawn(executor.clone().execute(request));
@@ -97,6 +98,13 @@ impl Executor {
             }
         }
         kill_self();
+    }
+
+    async fn report_late_grants(self) {
+        loop {
+            self.backend.late_grant().await;
+            write_output(&Output::LateGrant);
+        }
     }
 
     async fn execute(self, request: Request) {

@@ -116,11 +116,20 @@ impl PendingRequest {
                 let reason = lock(&self.inbox).close_reason.clone().unwrap_or_else(|| "the process exited".to_owned());
                 fail(at, Evidence::Panic, format!("{} did not respond to {}: {reason}", self.label, self.operation))
             }
+            Err(_) if self.has_late_grants() => {
+                too_slow(format_args!("{}'s grants arrive after their TTL", self.label))
+            }
             Err(_) => {
                 let message = format!("{} did not respond to {} within {elapsed:.1?}", self.label, self.operation);
                 fail(at, Evidence::Silence, message)
             }
         }
+    }
+
+    /// After a timeout, returns whether the process still received grants that had already expired. It then did not
+    /// hang, but needs a longer TTL.
+    pub(crate) fn has_late_grants(&self) -> bool {
+        lock(&self.inbox).last_late_grant.is_some_and(|at| at.elapsed() < self.trial.wait_limit() / 2)
     }
 
     pub(crate) fn fail(&self, at: CallSite, expected: &str, actual: &Response) -> ! {

@@ -54,6 +54,8 @@ pub(crate) enum Output {
     Response { number: u64, response: Response },
     /// An entry of the process's history.
     History(Line),
+    /// A grant has arrived after its TTL. A waiting client discards such a grant, and retries.
+    LateGrant,
 }
 
 /// The progress or the result of a command.

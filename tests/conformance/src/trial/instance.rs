@@ -9,7 +9,8 @@ use lock_core::{
     Attempt, Backend, Capabilities, Claim, Clock, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
     ResolvedOptions, Result, Timeouts, Watching, async_trait,
 };
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 /// One backend instance of any type. A contender or client uses it, and the trial closes it at the end.
 #[derive(Clone, Debug)]
@@ -19,6 +20,7 @@ pub(crate) struct Instance {
     clock_offset: Duration,
     /// The number of acquire requests that got a grant or a refusal.
     acquire_responses: watch::Sender<usize>,
+    late_grant: Arc<Notify>,
     /// The number of cancelled calls. Each one allows one later call to return `Unavailable`.
     cancellations: Arc<AtomicUsize>,
 }
@@ -29,6 +31,7 @@ impl Instance {
             backend: Arc::new(backend),
             clock_offset,
             acquire_responses: watch::Sender::new(0),
+            late_grant: Arc::default(),
             cancellations: Arc::default(),
         }
     }
@@ -40,7 +43,11 @@ impl Instance {
     }
 
     async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
+        let sent = Instant::now();
         let result = self.with_skew(claim.try_acquire_on(&*self.backend)).await;
+        if matches!(&result, Ok(Attempt::Granted(grant)) if sent.elapsed() >= grant.ttl) {
+            self.late_grant.notify_one();
+        }
         if result.is_ok() {
             self.acquire_responses.send_modify(|count| *count += 1);
         }
@@ -68,6 +75,11 @@ impl Instance {
             // Ignore the error for a dropped sender, since the sender lives as long as the instance.
             let _ = acquire_responses.changed().await;
         }
+    }
+
+    /// Completes when a grant has arrived after its TTL.
+    pub(crate) async fn late_grant(&self) {
+        self.late_grant.notified().await;
     }
 }
 
