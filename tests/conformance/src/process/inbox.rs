@@ -3,9 +3,9 @@ use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
 use std::process::ChildStdout;
 use std::sync::Mutex;
-use std::time::Instant;
 
 use lock_core::internal::lock;
+use lock_core::{BootTime, Clock};
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -20,7 +20,7 @@ pub(super) struct Inbox {
     /// Why there will be no more responses, or `None` while the child's output is still being read.
     pub(super) close_reason: Option<String>,
     /// When the child last reported a grant that arrived after its TTL.
-    pub(super) last_late_grant: Option<Instant>,
+    pub(super) last_late_grant: Option<BootTime>,
 }
 
 /// Forwards the child's responses to `inbox` and its history to `record`, until the child exits.
@@ -37,7 +37,7 @@ pub(super) fn read_output(pid: Pid, stdout: ChildStdout, inbox: &Mutex<Inbox>, m
         }
         match serde_json::from_str(&line) {
             Ok(Output::History(entry)) => record(entry),
-            Ok(Output::LateGrant) => lock(inbox).last_late_grant = Some(Instant::now()),
+            Ok(Output::LateGrant) => lock(inbox).last_late_grant = Some(Clock::system().now()),
             Ok(Output::Response { number, response }) => {
                 let sender = lock(inbox).pending.get(&number).cloned();
                 if let Some(sender) = sender {

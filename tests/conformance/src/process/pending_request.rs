@@ -129,7 +129,8 @@ impl PendingRequest {
     /// After a timeout, returns whether the process still received grants that had already expired. It then did not
     /// hang, but needs a longer TTL.
     pub(crate) fn has_late_grants(&self) -> bool {
-        lock(&self.inbox).last_late_grant.is_some_and(|at| at.elapsed() < self.trial.wait_limit() / 2)
+        let now = self.trial.clock().now();
+        lock(&self.inbox).last_late_grant.is_some_and(|at| now.since(at) < self.trial.wait_limit() / 2)
     }
 
     pub(crate) fn fail(&self, at: CallSite, expected: &str, actual: &Response) -> ! {
