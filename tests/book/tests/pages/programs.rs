@@ -67,6 +67,10 @@ fn cargo<'a>(package: &Path, arguments: impl IntoIterator<Item = &'a str>) {
     let mut command = Command::new("timeout");
     command.args(["600", env!("CARGO")]).args(arguments).current_dir(package);
     command.env("CARGO_TARGET_DIR", Path::new(env!("CARGO_TARGET_TMPDIR")).join("recipes"));
+    // Without this variable, rustup would compile a dependency with the toolchain that its `rust-toolchain.toml` names.
+    if let Some(toolchain) = option_env!("RUSTUP_TOOLCHAIN") {
+        command.env("RUSTUP_TOOLCHAIN", toolchain);
+    }
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}\n{}", String::from_utf8_lossy(&output.stderr));
 }
