@@ -265,7 +265,10 @@ fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRe
     };
     let takeover = if record.lease.is_some() { Duration::ZERO } else { world.scenario.takeover_time() };
     let since = world.now().saturating_sub(release_delay + takeover + world.scenario.slack());
+    // A late request from any host can open the mark again, which restarts the takeover's delay.
+    let is_takeover_slow = !takeover.is_zero() && (0..world.scenario.hosts).any(|host| !world.is_healthy(host, since));
     let is_overdue = needed_until(record, operation).is_some_and(|until| until < since)
+        && !is_takeover_slow
         && !record.is_abandoned
         && !has_given_up
         && world.is_healthy(host, since);
