@@ -66,7 +66,7 @@ impl Settings {
 
     /// Returns the flow for one direction of a connection of this generation.
     pub(crate) fn flow(&self, direction: Direction, generation: u64) -> Flow {
-        if self.black_hole || generation < self.forgotten_before {
+        if self.black_hole || generation < self.forgotten_before || generation < self.reset_before {
             return Flow::Hold;
         }
         match direction {

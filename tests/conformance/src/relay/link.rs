@@ -37,8 +37,8 @@ pub fn link(target: SocketAddr) -> (SocketAddr, impl Fn(Network) + Send + Sync +
         let _runtime = RUNTIME.enter();
         let previous = std::mem::replace(&mut *lock(&current), network);
         // TCP never drops data from the middle of a stream, so connections that may have lost responses must not
-        // continue.
-        if previous == Network::RepliesLost {
+        // continue. `Refused` resets them here too, because clearing the previous fault would deliver delayed data.
+        if previous == Network::RepliesLost || network == Network::Refused {
             relay.reset();
         }
         // Clear the previous fault. `Forgotten` does so below, atomically with setting its own fault, so that traffic
@@ -59,4 +59,29 @@ pub fn link(target: SocketAddr) -> (SocketAddr, impl Fn(Network) + Send + Sync +
         }
     };
     (address, set)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::{TcpListener, TcpStream};
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_delayed_response_does_not_overtake_a_reset() {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (address, set) = link(server.local_addr().unwrap());
+        for round in 0..500 {
+            set(Network::Slow(Duration::from_secs(60)));
+            let mut client = TcpStream::connect(address).unwrap();
+            let (mut accepted, _) = server.accept().unwrap();
+            accepted.write_all(b"response").unwrap();
+            set(Network::Refused);
+            set(Network::Healthy);
+            let read = client.read(&mut [0]);
+            assert!(read.is_err(), "round {round}: {read:?}");
+        }
+    }
 }
