@@ -159,7 +159,7 @@ async fn acquires(lock: &Lock, at: CallSite) -> LockGuard {
 }
 
 /// Returns why the lease is lost, if it is.
-fn loss_reason(lease: &Arc<Lease>) -> Option<LossReason> {
+pub(crate) fn loss_reason(lease: &Arc<Lease>) -> Option<LossReason> {
     match pin!(lease.lost()).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(reason) => Some(reason),
         Poll::Pending => None,

@@ -10,7 +10,7 @@ use crate::suite::case::cases;
 use crate::suite::failure::{bail, ensure, too_slow};
 use crate::suite::network::Network;
 use crate::trial::cancellation::cancel_after_polls;
-use crate::trial::client_checks::{GuardChecks, LockChecks};
+use crate::trial::client_checks::{GuardChecks, LockChecks, loss_reason};
 
 cases! { "client_outage":
     no_call_hangs_or_takes_silence_for_an_answer needs Link,
@@ -228,7 +228,7 @@ async fn a_connection_that_fell_silent_is_replaced(t: &Trial) {
         }
     };
     let slowest = slowest_extension_during(t, &control, extended).await;
-    if !guard.is_held() && slowest > t.op_timeout() / 2 {
+    if loss_reason(&lease) == Some(LossReason::Expired) && slowest > t.op_timeout() / 2 {
         too_slow(format_args!("a lease expired, but even an extension over a healthy network took {slowest:?}"));
     }
     ensure!(guard.is_held(), "the client lost its lock (TTL {ttl:?}) although new connections work: {guard:?}");
