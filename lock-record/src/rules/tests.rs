@@ -260,3 +260,28 @@ fn a_new_reader_leaves_room_for_those_in_the_queue() {
     record.queue.waiters.pop();
     assert!(is_available(&record, &claim(Mode::Shared), slow(8)));
 }
+
+#[test]
+fn the_stored_loads_of_its_readers_fill_a_lock() {
+    let mut record = Record::new("a".parse().unwrap());
+    let mut granted = 0;
+    for id in 0..10 {
+        let slow = Client { id, attempt_time: SECOND * 2 };
+        let mut transaction = Transaction::new(Properties::new("nothing", SECOND), slow, at(100), None, &record);
+        if let Attempt::Granted(_) = transaction.acquire(&claim(Mode::Shared)).unwrap() {
+            granted += 1;
+            record = transaction.finish().unwrap();
+        }
+    }
+    assert_eq!(granted, 8);
+}
+
+#[test]
+fn an_extension_keeps_the_mode_and_description_of_its_grant() {
+    let (mut record, mut holder) = held(Mode::Shared);
+    record.holders[0].about = "report".to_owned();
+    holder.mode = Mode::Exclusive;
+    assert_eq!(run(&mut record, 101, |rules| rules.extend(&holder)), (Extension::extended(SECOND * 30), Write));
+    assert!(record.holders[0].shared);
+    assert_eq!(record.holders[0].about, "report");
+}
