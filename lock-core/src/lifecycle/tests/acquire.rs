@@ -42,7 +42,7 @@ fn only_a_waiter_retries_and_only_in_an_outage() {
 
 #[test]
 fn a_single_attempt_is_retried_only_if_the_requested_delay_ends_in_time() {
-    for (delay, actions) in [(399, "LogRetry"), (400, "Failed, LeaveQueue, SendRelease")] {
+    for (delay, actions) in [(399, "LogRetry, StopWatch"), (400, "Failed, LeaveQueue, SendRelease")] {
         let mut single = Harness::waiter(AcquireOptions { retries_until: Some(at(1000)), ..UNLIMITED });
         single.lifecycle.remote.claim.may_queue = false;
         single.wake().send(600, AcquireResponse(Err(outage().with_retry_after(ms(delay))))).does(actions);
@@ -52,7 +52,9 @@ fn a_single_attempt_is_retried_only_if_the_requested_delay_ends_in_time() {
 #[test]
 fn a_waiter_that_was_accepted_retries_rejections_for_30_seconds() {
     let denied = || AcquireResponse(Err(Error::new(ErrorKind::Denied, "denied").without_effect()));
-    for (now, actions) in [(31_499, "ReportOutage, LogRetry"), (31_500, "ReportOutage, Failed, LeaveQueue")] {
+    for (now, actions) in
+        [(31_499, "ReportOutage, LogRetry, Watch"), (31_500, "ReportOutage, Failed, StopWatch, LeaveQueue")]
+    {
         let mut waiter = Harness::waiter(UNLIMITED);
         waiter.wake().send(0, contended(1, None)).wake().send(1500, denied());
         waiter.wake().send(now, denied()).does(actions);
