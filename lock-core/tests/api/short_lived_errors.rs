@@ -2,7 +2,7 @@
 use std::error::Error as _;
 use std::time::Duration;
 
-use lock_core::unstable::{FirstAttempt, check_with_retries};
+use lock_core::unstable::{FirstAttempt, PeriodicRun, check_with_retries};
 use lock_core::{Error, ErrorKind, Op, TestLocks};
 use tokio::time::{Instant, sleep};
 
@@ -51,6 +51,20 @@ async fn retries_at_the_start_end_with_the_timeouts() {
         assert_eq!(error.kind(), ErrorKind::Unavailable);
         assert!(seconds.contains(&started.elapsed().as_secs()));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_periodic_run_without_a_wait_outlasts_a_failed_read_only_with_retries() {
+    let locks = TestLocks::new();
+    let run = |lock| PeriodicRun::new(lock, SECOND * 86_400 * 366).unwrap().wait(Duration::ZERO);
+    let lock = locks.client().lock("a");
+    locks.fail_next(Op::ReadWatermark, ErrorKind::Unavailable);
+    let error = run(lock.clone()).acquire(|_| ()).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Unavailable);
+
+    locks.fail_next(Op::ReadWatermark, ErrorKind::Unavailable);
+    let guard = run(lock.retry_short_lived_errors()).acquire(|_| ()).await.unwrap();
+    assert!(guard.is_some());
 }
 
 #[test]
