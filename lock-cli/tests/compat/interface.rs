@@ -36,7 +36,10 @@ pub(crate) async fn is_kept(release: &str, version: Version) {
     for Check { script, needs_redis, status, output, json } in interface.check {
         let redis = if needs_redis { Some(Deployment::start(Kind::Redis).await) } else { None };
         let url = redis.as_ref().map(Deployment::url).unwrap_or_default();
-        let (actual, printed) = Shell::with_lockctl(version).run(&(interface.prelude.clone() + &script), &url).await;
+        // With the portable code, a force-release prints a warning on standard error, which is not part of the JSON.
+        let redirection = if cfg!(fencelock_portable) && json.is_some() { "exec 2>/dev/null; " } else { "" };
+        let whole_script = format!("{redirection}{}{script}", interface.prelude);
+        let (actual, printed) = Shell::with_lockctl(version).run(&whole_script, &url).await;
         assert_eq!(actual, status, "{script}: {printed}");
         if let Some(pattern) = output {
             let is_match = regex::Regex::new(&format!("(?s)^{pattern}$")).unwrap().is_match(printed.trim_end());
