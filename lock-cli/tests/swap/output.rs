@@ -47,11 +47,7 @@ pub(super) async fn what_the_backend_cannot_do_is_reported(kind: Kind) {
     }
     let released = done(&mut locks.lockctl(&["release", "job", "--force"])).await;
     let warns = released.stderr.contains("it keeps running, concurrently with the next one, until its next extension");
-    let holder_polls = match kind {
-        Kind::MySql | Kind::S3 => true,
-        Kind::File => cfg!(fencelock_portable),
-        _ => false,
-    };
+    let holder_polls = matches!(kind, Kind::MySql | Kind::S3) || (kind == Kind::File && cfg!(fencelock_portable));
     assert_eq!((released.status, warns), (Some(0), holder_polls), "{released:?}");
     assert_eq!(done(&mut locks.lockctl(&["release", "job", "--force"])).await.stderr, "");
 }
