@@ -36,20 +36,26 @@ pub(crate) async fn is_kept(release: &str, version: Version) {
     for Check { script, needs_redis, status, output, json } in interface.check {
         let redis = if needs_redis { Some(Deployment::start(Kind::Redis).await) } else { None };
         let url = redis.as_ref().map(Deployment::url).unwrap_or_default();
-        // With the portable code, a force-release prints a warning on standard error, which is not part of the JSON.
-        let redirection = if cfg!(fencelock_portable) && json.is_some() { "exec 2>/dev/null; " } else { "" };
-        let whole_script = format!("{redirection}{}{script}", interface.prelude);
-        let (actual, printed) = Shell::with_lockctl(version).run(&whole_script, &url).await;
+        let (actual, printed) = Shell::with_lockctl(version).run(&(interface.prelude.clone() + &script), &url).await;
         assert_eq!(actual, status, "{script}: {printed}");
         if let Some(pattern) = output {
             let is_match = regex::Regex::new(&format!("(?s)^{pattern}$")).unwrap().is_match(printed.trim_end());
             assert!(is_match, "{script}: expected {pattern}, found {printed}");
         }
         if let Some(shape) = json {
-            let value = serde_json::from_str(&printed).unwrap_or_else(|error| panic!("{script}: {error}: {printed}"));
+            let json = without_portable_warning(&printed);
+            let value = serde_json::from_str(json).unwrap_or_else(|error| panic!("{script}: {error}: {printed}"));
             let shape: Value = serde_json::from_str(&shape).unwrap();
             assert!(has_shape(&value, &shape), "{script}: expected {shape:#}, found {printed}");
         }
+    }
+}
+
+/// Removes the warning that a force-release prints with the portable code, whose holders poll.
+fn without_portable_warning(printed: &str) -> &str {
+    match printed.split_once('\n') {
+        Some((first, rest)) if cfg!(fencelock_portable) && first.contains("does not notify a former holder") => rest,
+        _ => printed,
     }
 }
 

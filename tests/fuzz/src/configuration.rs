@@ -8,10 +8,14 @@ pub(crate) const SECRET: &str = "Zq7Xw9Kv";
 
 /// Plants a secret at each place in `text` where a password would be.
 fn plant(text: &str) -> String {
-    // A single word before an '@' is not secret in two cases: as the user of a URL that names a password file, and in
-    // the name of a Kubernetes context. Add a colon then, so that the secret is still in the password's position.
-    let colon = if text.contains("_file") || text.contains("context=") { ":" } else { "" };
-    let mut text = text.replace(SECRET, "_").replace('@', &format!("{colon}{SECRET}@"));
+    // If a URL names a password file, the parser takes a single word before the '@' for a user name, which is not
+    // secret. Add a colon in that case, so that the secret is still in the password's position.
+    let colon = if text.contains("_file") { ":" } else { "" };
+    let text = text.replace(SECRET, "_");
+    // The same holds for the name of a Kubernetes context, such as `admin@prod`.
+    let (before_context, context) = text.split_at(text.find("context=").unwrap_or(text.len()));
+    let mut text = before_context.replace('@', &format!("{colon}{SECRET}@"));
+    text += &context.replace('@', &format!(":{SECRET}@"));
     for separator in [',', ';', '?', '&'] {
         text = text.replace(&format!("{separator}password="), &format!("{separator}password={SECRET}"));
     }
