@@ -1,4 +1,4 @@
-# Prometheus alert rules for locks. docs/operations.md explains them.
+# Prometheus alert rules for locks. docs/guide/operations.md explains them.
 groups:
   - name: locks
     rules:

@@ -1,6 +1,6 @@
 //! `lockctl`, the command-line tool of fencelock. It runs a command under a lock, and terminates the command if the
-//! lock is lost. It requires 64-bit Linux, or macOS, where it is experimental. See `docs/lockctl.md` for its commands,
-//! exit statuses and limitations.
+//! lock is lost. It requires 64-bit Linux, or macOS, where it is experimental. See `docs/reference/lockctl.md` for its
+//! commands, exit statuses and limitations.
 //!
 //! To build a `lockctl` with an additional backend, register the backend's URL scheme and call [`main_with`]:
 //!

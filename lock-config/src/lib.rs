@@ -31,8 +31,8 @@
 //! | `memory:`, `memory:/NAME` | process memory, for tests; always enabled | tasks in one process with the same URL |
 //! | `memory:?private=true` | a new store in process memory | tasks that use this client |
 //!
-//! All backends are enabled by default except `etcd`, which requires `protoc` to build. See `docs/configuration.md` for
-//! the URL syntax and the cargo features, including the choice of TLS provider.
+//! All backends are enabled by default except `etcd`, which requires `protoc` to build. See
+//! `docs/reference/configuration.md` for the URL syntax and the cargo features, including the choice of TLS provider.
 //!
 //! To use a custom backend, add it to a [`Schemes`] and call [`Schemes::connect`]. There is no global registry: pass
 //! the `Schemes` value to the code that connects.

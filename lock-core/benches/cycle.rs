@@ -1,7 +1,7 @@
 //! Measures what a lock costs the client, in counts that do not depend on the machine's load. It needs valgrind:
 //! `cargo bench -p lock-core --bench cycle`.
 //!
-//! It fails if a count is more than 10 % above the one in `docs/performance.md`.
+//! It fails if a count is more than 10 % above the one in `docs/backends/performance.md`.
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails")]
 
 use std::process::{Command, exit};
@@ -11,7 +11,7 @@ use lock_core::{LockClient, MemoryBackend};
 use tokio::runtime::{Builder, Handle};
 use tokio::time::sleep;
 
-const PAGE: &str = include_str!("../../docs/performance.md");
+const PAGE: &str = include_str!("../../docs/backends/performance.md");
 
 /// The labels of the rows in `PAGE`, which say where the client runs.
 const PLACES: [&str; 2] = [CALLERS_RUNTIME, DEDICATED_THREAD];
@@ -51,7 +51,7 @@ fn compare() {
         has_grown |= costs.iter().zip(documented).any(|(cost, documented)| *cost > documented * 1.1 + 0.5);
     }
     if has_grown {
-        eprintln!("a count is over 10 % above docs/performance.md: fix the regression, or justify it there");
+        eprintln!("a count is over 10 % above docs/backends/performance.md: fix the regression, or justify it there");
         exit(1);
     }
 }

@@ -12,7 +12,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// The error type of lock operations: a one-line message that contains no secrets, and a [kind](ErrorKind) to match on.
 ///
 /// Contention is not always an error: [`Lock::try_acquire`](crate::Lock::try_acquire) returns `None` if the lock is
-/// held. See `docs/errors.md` for how to handle each kind.
+/// held. See `docs/reference/errors.md` for how to handle each kind.
 #[derive(Clone, thiserror::Error)]
 #[error(transparent)]
 pub struct Error(Box<Details>);

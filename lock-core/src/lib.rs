@@ -9,7 +9,7 @@
 //! check and the write.
 //!
 //! To reject stale writes, send the [`FencingToken`] with each write. The protected resource stores the highest token
-//! that it has seen and rejects lower ones, atomically with the write. See `docs/fencing.md`.
+//! that it has seen and rejects lower ones, atomically with the write. See `docs/guide/fencing.md`.
 //!
 //! # What this crate does
 //!
@@ -49,12 +49,13 @@
 //! # Logs and metrics
 //!
 //! Clients log through `tracing`. Each event has an `event` field such as `lock.lost`. With the `metrics` feature,
-//! clients also record metrics, whose names start with `lock_`. See `docs/monitoring.md` for the events and metrics.
+//! clients also record metrics, whose names start with `lock_`. See `docs/reference/monitoring.md` for the events and
+//! metrics.
 //!
 //! # Features
 //!
 //! - `test-util`: `TestLocks` (in-memory locks with fault injection, on tokio's pausable clock) and `Clock::tokio`. See
-//!   `docs/testing-your-code.md` for examples.
+//!   `docs/guide/testing-your-code.md` for examples.
 //! - `metrics`: metrics through the `metrics` crate. Install the recorder before you build a client.
 //! - `serde`: (de)serialization of [`BootTime`], [`FencingToken`] and [`LockName`], and serialization of
 //!   [`Capabilities`] and [`Holder`].

@@ -6,7 +6,8 @@ use lock_net::tls_settings;
 
 /// Configuration for an [`EtcdBackend`](crate::EtcdBackend): cluster members, TLS, authentication and key prefix.
 ///
-/// The documentation of each method names the corresponding part of the URL. See `docs/etcd.md` for all URL options.
+/// The documentation of each method names the corresponding part of the URL. See `docs/backends/etcd.md` for all URL
+/// options.
 #[derive(Clone, Debug)]
 pub struct EtcdConfig {
     pub(crate) servers: Vec<Address>,
@@ -38,7 +39,7 @@ impl EtcdConfig {
     }
 
     /// Creates a configuration from `etcd://[user[:password]@]host[:port][,host[:port]...][/prefix][?options]`. The
-    /// scheme `etcds` enables TLS. See `docs/etcd.md` for the options.
+    /// scheme `etcds` enables TLS. See `docs/backends/etcd.md` for the options.
     ///
     /// # Errors
     ///

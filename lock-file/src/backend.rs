@@ -19,7 +19,7 @@ use crate::waiting::Watcher;
 
 /// A backend that stores locks in a local directory, for mutual exclusion between the processes of one host.
 ///
-/// See `docs/file.md` for its guarantees and limits.
+/// See `docs/backends/file.md` for its guarantees and limits.
 #[derive(Debug)]
 pub struct FileBackend {
     executor: Executor,

@@ -11,7 +11,7 @@ pub(crate) const SHARED_MODE_BITS: mode_t = 0o3777;
 
 /// Configuration for a [`FileBackend`](crate::FileBackend): the lock directory, and whether users share it.
 ///
-/// See `docs/file.md` for the URL options and the required permissions.
+/// See `docs/backends/file.md` for the URL options and the required permissions.
 #[derive(Clone, Debug)]
 pub struct FileConfig {
     directory: PathBuf,

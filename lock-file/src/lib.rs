@@ -19,11 +19,11 @@
 //! ```
 //!
 //! Each method of [`FileConfig`] documents its URL option, if it has one. The rest of this page is a copy of
-//! `docs/file.md` from the fencelock manual. The manual's other pages are in the repository.
+//! `docs/backends/file.md` from the fencelock manual. The manual's other pages are in the repository.
 //!
 //! <style>
 //! .docblock a[href*=".md"] { pointer-events: none; color: inherit; }
-//! .docblock a[href*=".md"]::after { content: " (docs/" attr(href) ")"; }
+//! .docblock a[href*=".md"]::after { content: " (docs/backends/" attr(href) ")"; }
 //! </style>
 //!
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]

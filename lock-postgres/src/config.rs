@@ -11,7 +11,7 @@ use crate::tls::TlsPolicy;
 /// Configuration for a [`PostgresBackend`](crate::PostgresBackend): servers, database, TLS, authentication and schema.
 ///
 /// Each method names the corresponding part of the URL. [`from_url`](Self::from_url) also reads the other options in
-/// `docs/postgres.md`, such as a Unix socket.
+/// `docs/backends/postgres.md`, such as a Unix socket.
 #[derive(Clone, Debug)]
 pub struct PostgresConfig {
     pub(crate) endpoints: Vec<Endpoint>,

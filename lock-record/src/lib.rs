@@ -1,10 +1,10 @@
 //! The lock protocol for services that offer a conditional write and their own time.
 //!
 //! Each lock is one record. A call reads it with the server's time, decides, and replaces it if its version is
-//! unchanged. After a conflict it starts again. `docs/internals-record.md` explains why that is safe.
+//! unchanged. After a conflict it starts again. `docs/internals/record.md` explains why that is safe.
 //!
 //! Implement [`Store`], and [`RecordBackend`] provides locks, shared locks, periodic jobs and migration on it.
-//! `docs/writing-a-backend.md` has a complete example.
+//! `docs/backends/writing-a-backend.md` has a complete example.
 
 // `rules` makes the decisions without any I/O, helped by `queue` and `capacity`. `driver` runs those decisions on a
 // `store`. `batch` merges concurrent calls, and `arbiter` resolves conflicts with other clients.

@@ -24,7 +24,7 @@ const CONCURRENT_READS: usize = 256;
 
 /// A backend that stores locks on Redis or Valkey: one server, Sentinel, Redis Cluster or a proxy.
 ///
-/// See `docs/redis.md` for its guarantees and limits.
+/// See `docs/backends/redis.md` for its guarantees and limits.
 pub struct RedisBackend {
     router: Router,
 }

@@ -23,7 +23,7 @@ use crate::{inspect, preflight, watch, watermark};
 
 /// A backend that stores each lock on a quorum (a majority) of independent Redis or Valkey servers.
 ///
-/// See `docs/redlock.md` for its guarantees and limits.
+/// See `docs/backends/redlock.md` for its guarantees and limits.
 pub struct RedlockBackend<I = Redis> {
     servers: Arc<Servers<I>>,
     acquirer: Acquirer<I>,

@@ -7,7 +7,7 @@ use lock_redis::RedisConfig;
 
 /// Configuration for a [`RedlockBackend`](crate::RedlockBackend): its servers and the allowed clock drift.
 ///
-/// See `docs/redlock.md` for the URL options and rolling restarts.
+/// See `docs/backends/redlock.md` for the URL options and rolling restarts.
 #[derive(Clone, Debug)]
 pub struct RedlockConfig {
     pub(crate) servers: Vec<RedisConfig>,
@@ -48,7 +48,8 @@ impl RedlockConfig {
     /// - `redlocks://...`, for TLS
     ///
     /// The URL accepts the option [`drift`](Self::with_drift). It also accepts the options of [`RedisConfig`], except
-    /// those for Sentinel, replicas and the lock delay, and applies them to every server. See `docs/redlock.md`.
+    /// those for Sentinel, replicas and the lock delay, and applies them to every server. See
+    /// `docs/backends/redlock.md`.
     ///
     /// # Errors
     ///

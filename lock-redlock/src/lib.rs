@@ -17,11 +17,11 @@
 //! ```
 //!
 //! The methods of [`RedlockConfig`] name the URL options that they correspond to. The rest of this page is
-//! `docs/redlock.md` of the fencelock manual, whose other pages are in the repository.
+//! `docs/backends/redlock.md` of the fencelock manual, whose other pages are in the repository.
 //!
 //! <style>
 //! .docblock a[href*=".md"] { pointer-events: none; color: inherit; }
-//! .docblock a[href*=".md"]::after { content: " (docs/" attr(href) ")"; }
+//! .docblock a[href*=".md"]::after { content: " (docs/backends/" attr(href) ")"; }
 //! </style>
 //!
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]

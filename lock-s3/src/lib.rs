@@ -13,11 +13,11 @@
 //! # }
 //! ```
 //!
-//! The rest of this page is `docs/s3.md` of the fencelock manual, whose other pages are in the repository.
+//! The rest of this page is `docs/backends/s3.md` of the fencelock manual, whose other pages are in the repository.
 //!
 //! <style>
 //! .docblock a[href*=".md"] { pointer-events: none; color: inherit; }
-//! .docblock a[href*=".md"]::after { content: " (docs/" attr(href) ")"; }
+//! .docblock a[href*=".md"]::after { content: " (docs/backends/" attr(href) ")"; }
 //! </style>
 //!
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]

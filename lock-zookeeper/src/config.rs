@@ -9,8 +9,8 @@ use crate::connection::tls::check_supported;
 
 /// Configuration for a [`ZooKeeperBackend`](crate::ZooKeeperBackend): servers, TLS, authentication, ACL and root znode.
 ///
-/// The documentation of each method names the corresponding part of the URL. See `docs/zookeeper.md` for all URL
-/// options.
+/// The documentation of each method names the corresponding part of the URL. See `docs/backends/zookeeper.md` for all
+/// URL options.
 #[derive(Clone, Debug)]
 pub struct ZooKeeperConfig {
     pub(crate) servers: Vec<Address>,
@@ -63,7 +63,7 @@ impl ZooKeeperConfig {
     }
 
     /// Creates a configuration from `zookeeper://[user[:password]@]host[:port][,host[:port]...][/root][?options]`. The
-    /// scheme `zookeepers` enables TLS. See `docs/zookeeper.md` for the options.
+    /// scheme `zookeepers` enables TLS. See `docs/backends/zookeeper.md` for the options.
     ///
     /// # Errors
     ///

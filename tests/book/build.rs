@@ -16,17 +16,16 @@ fn main() -> Result<(), Box<dyn Error>> {
     let expression = format!(r#"&format!("{url}-{{}}", fastrand::u64(..))"#);
     let mut modules = String::new();
     // `cargo package` builds this crate without the pages. If they are missing otherwise, `tests/pages` fails.
-    for page in fs::read_dir("../../docs").into_iter().flatten() {
-        let page = page?;
-        let Some(name) = page.file_name().to_string_lossy().strip_suffix(".md").map(str::to_lowercase) else {
-            continue;
-        };
+    let summary = fs::read_to_string("../../docs/SUMMARY.md").unwrap_or_default();
+    for page in summary.lines().filter_map(|line| line.split_once("](")?.1.strip_suffix(".md)")) {
+        let name = page.to_lowercase().replace(['/', '-'], "_");
         // `tests/pages/quotes.rs` checks the blocks that are not whole programs.
-        let text = fs::read_to_string(page.path())?.replace(r#""file:""#, &expression).replace("rust,ignore", "text");
+        let text = fs::read_to_string(format!("../../docs/{page}.md"))?;
+        let text = text.replace(r#""file:""#, &expression).replace("rust,ignore", "text");
         let text = text.replace(r#"("redis://localhost""#, r#"("memory:?private=true""#);
-        let copy = out.join(page.file_name());
+        let copy = out.join(format!("{name}.md"));
         fs::write(&copy, text)?;
-        writeln!(modules, "#[doc = include_str!({copy:?})] mod {} {{}}", name.replace('-', "_"))?;
+        writeln!(modules, "#[doc = include_str!({copy:?})] mod {name} {{}}")?;
     }
     Ok(fs::write(out.join("pages.rs"), modules)?)
 }

@@ -168,7 +168,7 @@ pub(super) async fn keys_in_variables_keep_their_server_and_warn_of_their_expiry
 
 pub(super) async fn the_manuals_lifecycle_rules_keep_the_others() {
     let minio = Server::start(minio).await.unwrap();
-    let (_, section) = include_str!("../../../docs/s3.md").split_once("**Versioning.**").unwrap();
+    let (_, section) = include_str!("../../../docs/backends/s3.md").split_once("**Versioning.**").unwrap();
     let script = section.split("```").nth(1).unwrap().strip_prefix("sh\n").unwrap();
     let home = Home::new();
     let run = async |address, script: &str| {

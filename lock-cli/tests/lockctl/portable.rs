@@ -251,7 +251,7 @@ async fn doctor_detects_a_machine_that_breaks_an_assumption() {
 
 #[tokio::test]
 async fn the_commands_that_would_confirm_the_port_run() {
-    let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/macos.md")).unwrap();
+    let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/macos.md")).unwrap();
     let (_, from_script) = manual.split_once("```sh\n").unwrap();
     let (script, _) = from_script.split_once("```").unwrap();
     let locks = Locks::new().by("sh".into());

@@ -294,7 +294,7 @@ async fn ordinary_scripts_behave_as_under_flock() {
 #[tokio::test]
 async fn every_difference_from_flock_is_in_the_manual() {
     check_all(DIFFERENT).await;
-    let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/lockctl.md")).unwrap();
+    let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/lockctl.md")).unwrap();
     let (_, from_section) = manual.split_once("### Differences from flock").unwrap();
     let (section, _) = from_section.split_once("\n#").unwrap();
     let rows = section.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next()).skip(2);

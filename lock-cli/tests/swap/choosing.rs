@@ -47,19 +47,21 @@ pub(super) async fn every_listed_setup_meets_the_requirements() {
 }
 
 pub(super) async fn order_and_ttl_limits_are_those_of_the_manual() {
-    let page = |name: &str| fs::read_to_string(format!("{}/../docs/{name}.md", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/backends");
+    let page = |name: &str| fs::read_to_string(format!("{directory}/{name}.md")).unwrap();
     let table = done(&mut Locks::new().lockctl(&["backends"])).await.stdout;
     let row = |title: &str| {
         let cells = table.lines().find_map(|line| line.strip_prefix(title)).unwrap().split("  ");
         Vec::from_iter(cells.map(str::trim).filter(|cell| !cell.is_empty()))
     };
-    let concepts = page("concepts");
+    let guarantees = page("guarantees");
+    let (_, orders) = guarantees.split_once("## Tokens, order and recovery").unwrap();
     let backends = row("scheme").into_iter().zip(row("order")).zip(row("minimum TTL")).zip(row("maximum TTL"));
     for (((scheme, order), min), max) in backends {
         if scheme == "memory" {
             continue;
         }
-        let documented = concepts.lines().find(|line| line.starts_with(&format!("| [{scheme}]"))).unwrap();
+        let documented = orders.lines().find(|line| line.starts_with(&format!("| [{scheme}]"))).unwrap();
         assert!(documented.to_lowercase().contains(&format!("| {order} |")), "{scheme} has {order}: {documented}");
         let backend_page = page(scheme);
         let (_, limits) = backend_page.rsplit_once("## Limits").unwrap();

@@ -138,7 +138,7 @@ pub(super) async fn an_overriding_url_keeps_the_namespace() {
 }
 
 pub(super) async fn the_manuals_configuration_migrates_beside_another_namespace() {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/configuration.md")).unwrap();
+    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/configuration.md")).unwrap();
     let example: Value = toml::from_str(page.split("```toml").nth(1).unwrap().split("```").next().unwrap()).unwrap();
     let mut fields = example["locks"].clone();
     assert!(fields["namespace"].is_string() && fields["require"].is_array());

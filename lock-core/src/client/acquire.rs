@@ -27,7 +27,7 @@ impl Lock {
     ///
     /// - [`Timeout`](ErrorKind::Timeout) if the lock is still held at the end of the wait.
     /// - [`Unavailable`](ErrorKind::Unavailable) if the service is unavailable at the end of the wait, or the
-    ///   client is overloaded: see `docs/operations.md`.
+    ///   client is overloaded: see `docs/guide/operations.md`.
     /// - [`Denied`](ErrorKind::Denied) or [`Unsupported`](ErrorKind::Unsupported) if the service rejects the request.
     /// - [`InvalidName`](ErrorKind::InvalidName), or [`InvalidConfig`](ErrorKind::InvalidConfig) for an invalid TTL or
     ///   label, or a `min_hold` above `max_hold`.

@@ -135,7 +135,7 @@ impl LockClientBuilder {
     /// Sets an offset that is added to every fencing token from the service. The default is 0.
     ///
     /// Use it to keep tokens increasing when you migrate from a service that issued higher tokens. See
-    /// `docs/migration.md`.
+    /// `docs/guide/migration.md`.
     ///
     /// All clients of the service must use the same offset, or their tokens are not comparable.
     #[must_use]
@@ -156,7 +156,7 @@ impl LockClientBuilder {
     ///
     /// All clients of a lock need a delay, though not the same one. A client's delay is also its maximum TTL. With a
     /// delay, each acquisition sends more requests, each lock name leaves a watermark, and shared locks are not
-    /// supported. See `docs/takeover-delay.md`.
+    /// supported. See `docs/reference/takeover-delay.md`.
     ///
     /// # Errors
     ///

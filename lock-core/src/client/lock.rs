@@ -80,7 +80,7 @@ impl Lock {
     ///   therefore deadlock**, if a writer starts to wait in between.
     /// - There is no upgrade and no downgrade. Release the lock, acquire it in the other mode, and read the data again.
     /// - A reader's fencing token is higher than that of every earlier writer, and lower than that of every later one.
-    ///   The tokens of concurrent readers have no meaningful order: see `docs/internals-fencing.md`.
+    ///   The tokens of concurrent readers have no meaningful order: see `docs/reference/lock-fence.md`.
     ///
     /// Acquiring fails with [`Unsupported`](crate::ErrorKind::Unsupported) unless the backend
     /// [can share](crate::Capabilities::can_share) locks.

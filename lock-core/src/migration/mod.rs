@@ -1,4 +1,4 @@
-//! Moves clients from one lock service to another while they keep running. See `docs/migration.md`.
+//! Moves clients from one lock service to another while they keep running. See `docs/guide/migration.md`.
 //!
 //! No fixed sequence of configurations keeps fencing tokens increasing: all clients have to change from one service's
 //! tokens to the other's at the same instant. So a migrating client holds each lock on both services, and a shared

@@ -15,7 +15,7 @@
 //!    the only consequence is that the next holder waits needlessly.
 //!
 //! [`successor`] implements steps 2 to 4. [`holder`] implements step 5, and limits each lease to the delay. See
-//! `docs/internals-takeover.md`.
+//! `docs/internals/takeover.md`.
 
 pub(crate) mod holder;
 pub(crate) mod mark;

@@ -1,4 +1,4 @@
-//! Log events and metrics. `docs/monitoring.md` lists them for users.
+//! Log events and metrics. `docs/reference/monitoring.md` lists them for users.
 mod connections;
 mod failures;
 #[cfg(feature = "metrics")]

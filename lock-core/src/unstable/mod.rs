@@ -12,7 +12,7 @@ mod connect;
 mod url;
 mod watermarks;
 
-/// Moves clients from one lock service to another while they keep running. See `docs/migration.md`.
+/// Moves clients from one lock service to another while they keep running. See `docs/guide/migration.md`.
 pub mod migration {
     pub use crate::migration::{
         Activity, HistoryFindings, Migration, MigrationStatus, Outsider, Outsiders, Phase, check_history, discard,

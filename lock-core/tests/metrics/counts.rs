@@ -25,7 +25,7 @@ fn recorded(service: &TestLocks) -> (LockClient, PrometheusRecorder) {
 #[tokio::test(start_paused = true)]
 async fn every_series_starts_at_zero_and_is_documented() {
     let (_locks, recorder) = recorded(&TestLocks::new());
-    let page = include_str!("../../../docs/monitoring.md");
+    let page = include_str!("../../../docs/reference/monitoring.md");
     let text = recorder.handle().render();
     let names = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split(' ').next()));
     assert_eq!(names.len(), 14, "{text}");

@@ -1,4 +1,4 @@
-//! What a snapshot restore does to fencing tokens. `docs/internals-etcd.md` has the results.
+//! What a snapshot restore does to fencing tokens. `docs/backends/etcd.md` has the remedy.
 use std::fs;
 
 use lock_core::{Backend, ErrorKind, FencingToken, LockClient};

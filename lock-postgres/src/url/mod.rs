@@ -54,7 +54,7 @@ const IGNORED: [&str; 34] = [
 
 impl PostgresConfig {
     /// Creates a configuration from `postgres://[user[:password]@][host[:port][,host...]][/database][?options]`, such
-    /// as an application's `DATABASE_URL`. See `docs/postgres.md` for the options.
+    /// as an application's `DATABASE_URL`. See `docs/backends/postgres.md` for the options.
     ///
     /// # Errors
     ///

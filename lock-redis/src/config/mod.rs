@@ -29,7 +29,7 @@ pub(crate) const LOCK_DELAYS: RangeInclusive<Duration> = Duration::from_millis(1
 /// It specifies where to connect: to one server, through sentinels, or to the seeds of a cluster. It also holds the
 /// settings for the protocol, TLS, credentials, database, key prefix, replicas and lock delay.
 ///
-/// See `docs/redis.md` for the URL options and the required ACL permissions.
+/// See `docs/backends/redis.md` for the URL options and the required ACL permissions.
 #[derive(Clone, Debug)]
 pub struct RedisConfig {
     pub(crate) endpoint: Endpoint,
@@ -333,7 +333,8 @@ impl RedisConfig {
     /// On first use, and whenever the server might have lost locks, every acquire fails with
     /// [`Unavailable`](lock_core::ErrorKind::Unavailable) until `delay` has passed. `delay` is also the maximum TTL, so
     /// each lost lease expires before the server grants locks again. Holders whose locks survived keep them. All
-    /// clients need the same delay. See `docs/redis-lock-delay.md` for the failures that the delay does not cover.
+    /// clients need the same delay. See `docs/backends/redis-lock-delay.md` for the failures that the delay does not
+    /// cover.
     ///
     /// By default there is no delay. Every operation fails with [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig)
     /// if `delay` is not between 100 ms and 24 h, if the server is a proxy, or if a cluster is used with a prefix that

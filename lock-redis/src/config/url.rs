@@ -22,7 +22,7 @@ impl RedisConfig {
     /// - `redis+cluster://[user[:password]@]host[:port][,host[:port]...]`
     /// - `rediss+sentinel://...` or `rediss+cluster://...`, for TLS
     ///
-    /// See `docs/redis.md` for the options.
+    /// See `docs/backends/redis.md` for the options.
     ///
     /// # Errors
     ///

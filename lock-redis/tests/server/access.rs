@@ -87,7 +87,7 @@ pub(crate) async fn findings(redis: &Redis, permissions: &str) -> Vec<Finding> {
     LockClient::new(backend).preflight().await.unwrap()
 }
 
-/// Field case A15 in docs/testing.md: the client must not acquire a lock that it cannot release.
+/// Field case A15 in tests/field-cases.md: the client must not acquire a lock that it cannot release.
 pub(crate) async fn the_preflight_detects_a_missing_permission() {
     let redis = Redis::start().await;
     let keys = "~lock:* &lock:*";

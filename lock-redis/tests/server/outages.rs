@@ -27,7 +27,7 @@ pub(crate) async fn a_connection_attempt_continues_after_its_caller_is_cancelled
     assert_eq!(relay.counts().connections, 1);
 }
 
-/// Field cases A18 and A19 in docs/testing.md: an outage is an error with a timeout, and a late response does not
+/// Field cases A18 and A19 in tests/field-cases.md: an outage is an error with a timeout, and a late response does not
 /// reach the next caller.
 pub(crate) async fn a_server_that_cannot_serve_requests_is_reported_as_unavailable() {
     let limits = ["--lua-time-limit", "10", "--maxmemory-policy", "noeviction"];
@@ -123,7 +123,7 @@ pub(crate) async fn a_holder_is_notified_immediately_when_a_restart_loses_its_lo
     guard.extend(LONG).await.unwrap();
 }
 
-/// Field case A14 in docs/testing.md: after a failover, the same address leads to another server.
+/// Field case A14 in tests/field-cases.md: after a failover, the same address leads to another server.
 pub(crate) async fn a_client_reconnects_to_the_new_primary_after_a_demotion() {
     let old = Redis::start().await;
     let new = Server::start(redis).await.unwrap();

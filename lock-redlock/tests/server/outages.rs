@@ -72,7 +72,7 @@ pub(crate) async fn an_acquire_that_arrives_after_its_release_leaves_no_lock_key
     }
 }
 
-/// Field case A20 in docs/testing.md.
+/// Field case A20 in tests/field-cases.md.
 pub(crate) async fn a_failed_acquire_is_withdrawn_from_a_server_whose_responses_are_lost() {
     let servers = start::<3>().await;
     let (address, set) = link(servers[2].address());
@@ -94,7 +94,7 @@ pub(crate) async fn a_failed_acquire_is_withdrawn_from_a_server_whose_responses_
     acquire(&client).await;
 }
 
-/// Field case A21 in docs/testing.md: the server accepts connections, and does not respond.
+/// Field case A21 in tests/field-cases.md: the server accepts connections, and does not respond.
 pub(crate) async fn a_stopped_server_does_not_delay_requests() {
     let servers = start::<3>().await;
     let client = client(servers.each_ref().map(lock_lab::Server::address));
@@ -111,7 +111,7 @@ pub(crate) async fn a_stopped_server_does_not_delay_requests() {
     assert!(elapsed < Duration::from_secs(20), "150 calls took {elapsed:?}: each of them waits for the server");
 }
 
-/// Field case A12 in docs/testing.md.
+/// Field case A12 in tests/field-cases.md.
 pub(crate) async fn scripts_are_resent_after_one_server_flushes_its_cache() {
     let servers = start::<3>().await;
     let client = client(servers.each_ref().map(lock_lab::Server::address));

@@ -1,4 +1,4 @@
-//! Measures the backends and their peers on real servers, and prints the tables of `docs/performance.md`.
+//! Measures the backends and their peers on real servers, and prints the tables of `docs/backends/performance.md`.
 #![allow(clippy::unwrap_used, reason = "a failed request ends the benchmark")]
 
 mod chart;

@@ -24,7 +24,7 @@ fn it_prints_the_tables_of_the_performance_page_and_draws_their_ratios() {
     assert_eq!(tables.len(), 3, "{printed}");
     for table in &tables {
         let [head, _, row] = table[..] else { panic!("{printed}") };
-        assert!(include_str!("../../../docs/performance.md").contains(head), "{head}");
+        assert!(include_str!("../../../docs/backends/performance.md").contains(head), "{head}");
         assert!(row.starts_with("| file |") && row.split('|').count() == head.split('|').count(), "{printed}");
     }
     let ratio = tables[0][2].split(" | ").nth(3).unwrap();

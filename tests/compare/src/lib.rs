@@ -3,7 +3,7 @@
 //! `cargo run -p lock-compare --release -- run` runs every [scenario](SCENARIOS) against every
 //! [deployment](DEPLOYMENTS) and prints a matrix of outcomes. `report` renders the results saved by `run --json` as an
 //! HTML page, with a timeline of one trial per cell. `explore` searches for violations with random, overlapping faults.
-//! See `docs/fault-injection.md` for the published results.
+//! See `docs/backends/fault-injection.md` for the published results.
 //!
 //! # How a trial works
 //!

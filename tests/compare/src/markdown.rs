@@ -103,15 +103,11 @@ impl Report {
         let versions = self.servers.iter().map(|(program, banner)| format!("{program} {}", version_in(banner)));
         format!("Server versions: {}.\n", Vec::from_iter(versions).join(", "))
     }
-
-    fn sections(&self) -> [String; 4] {
-        [self.summary_text(), self.matrix_text(), self.explorations_text(), self.versions_text()]
-    }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sections().concat())
+        f.write_str(&[self.summary_text(), self.matrix_text(), self.explorations_text(), self.versions_text()].concat())
     }
 }
 
@@ -161,8 +157,9 @@ mod tests {
     #[test]
     fn the_pages_show_what_was_measured() {
         let report = Report::published();
-        let sections = report.sections().map(|section| ("docs/fault-injection.md", section));
-        let pictures = [("docs/paused-holder.svg", "S1-redis"), ("docs/summary.svg", "summary")];
+        let sections = [report.summary_text(), report.versions_text()];
+        let sections = sections.map(|section| ("docs/backends/fault-injection.md", section));
+        let pictures = [("docs/images/paused-holder.svg", "S1-redis"), ("docs/images/summary.svg", "summary")];
         let pictures = pictures.map(|(file, name)| (file, report.picture(name).unwrap().into_string()));
         for (page, part) in sections.into_iter().chain(pictures) {
             let text = fs::read_to_string(Report::project().join(page)).unwrap();

@@ -177,8 +177,10 @@ impl Report {
     #[allow(clippy::unwrap_used, reason = "a panic fails the test")]
     pub(crate) fn published() -> Self {
         let read = |file| serde_json::from_slice::<Self>(&std::fs::read(Self::project().join(file)).unwrap()).unwrap();
-        let mut report = read("docs/comparison.json");
-        for file in ["docs/exploration.json", "docs/exploration-defaults.json", "docs/recovery-defaults.json"] {
+        let mut report = read("docs/data/comparison.json");
+        for file in
+            ["docs/data/exploration.json", "docs/data/exploration-defaults.json", "docs/data/recovery-defaults.json"]
+        {
             report.include(read(file)).unwrap();
         }
         report

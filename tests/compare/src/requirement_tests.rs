@@ -11,9 +11,9 @@ use crate::{DEPLOYMENTS, Deployment, Rule, schemes};
 
 const RESTART_WITH_CLOCK_BEHIND: FaultGroup = FaultGroup { scenarios: &["S22"], hazards: &[], ..CLOCK_SKEW };
 
-/// The faults that each requirement covers, according to its definition in docs/configuration.md. By those definitions,
-/// `exclusion:failover`, `fencing:restart` and `fencing:clock-assisted` assume that the servers' clocks agree, so they
-/// do not cover clock skew.
+/// The faults that each requirement covers, according to its definition in docs/backends/guarantees.md. By those
+/// definitions, `exclusion:failover`, `fencing:restart` and `fencing:clock-assisted` assume that the servers' clocks
+/// agree, so they do not cover clock skew.
 const REQUIREMENTS: &[(&str, &[FaultGroup])] = &[
     ("exclusion:restart", &[RESTART]),
     ("exclusion:failover", &[FAILOVER, PAUSED_LEADER]),

@@ -2,8 +2,8 @@
 //!
 //! The suite runs a backend against its real service and checks the [backend contract](lock_core::contract), both
 //! through direct [`Backend`](lock_core::Backend) calls and through a [`LockClient`](lock_core::LockClient). See
-//! `docs/conformance.md` for the command-line arguments and variables, and `docs/internals-conformance.md` for the
-//! hooks and what a passing run shows.
+//! `docs/guide/conformance.md` for the command-line arguments and variables, and `docs/reference/conformance-suite.md`
+//! for the hooks and what a passing run shows.
 //!
 //! # Example
 //!

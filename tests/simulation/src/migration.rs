@@ -9,7 +9,7 @@ use crate::host::{Config, Hosts};
 use crate::random::{pick, skewed, up_to};
 use crate::scenario::{NEW_SERVICE, OLD_SERVICE};
 
-/// Follows the steps of `docs/migration.md`, and may switch back and forth.
+/// Follows the steps of `docs/guide/migration.md`, and may switch back and forth.
 pub(crate) async fn migrate(hosts: Rc<Hosts>) {
     let world = &hosts.world;
     let rng = &mut world.fork_rng();

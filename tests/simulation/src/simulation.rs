@@ -1,5 +1,5 @@
 //! Runs the real client, its primitives and lock-record on paused time, against simulated services behind a faulty
-//! network. One seed chooses everything, so each run can be repeated. See "Simulation" in `docs/testing.md`.
+//! network. One seed chooses everything, so each run can be repeated. See "Simulation" in `docs/internals/testing.md`.
 //!
 //! | modules | job |
 //! | --- | --- |

@@ -15,7 +15,7 @@ use crate::{Lease, Lock, LockGuard, Result};
 /// By default the period is recorded before the job starts, so the job runs **at most once** per period, even if it
 /// fails, panics or crashes. That holds as long as the backend keeps mutual exclusion and does not lose the record.
 /// Each period starts at a multiple of the period's length after the Unix epoch (UTC), by this host's clock. See
-/// `docs/periodic-jobs.md`.
+/// `docs/guide/periodic-jobs.md`.
 ///
 /// # Examples
 ///

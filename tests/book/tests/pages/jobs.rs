@@ -1,4 +1,4 @@
-//! The jobs of `docs/recipes.md`, as far as they run without cron, systemd and Kubernetes.
+//! The jobs of `docs/guide/recipes.md`, as far as they run without cron, systemd and Kubernetes.
 use std::fs;
 use std::process::Stdio;
 use std::time::UNIX_EPOCH;
@@ -27,7 +27,7 @@ async fn assert_runs_once(line: &str) {
 }
 
 pub(crate) async fn the_line_for_cron_runs() {
-    let crontab = only("recipes.md", "cron", "crontab");
+    let crontab = only("guide/recipes.md", "cron", "crontab");
     let line = crontab.lines().last().unwrap();
     // The schedule has five fields.
     let (end_of_schedule, _) = line.match_indices(' ').nth(4).unwrap();
@@ -39,14 +39,14 @@ pub(crate) async fn the_line_for_cron_runs() {
 }
 
 pub(crate) async fn the_systemd_unit_runs_a_short_job_on_one_host_only() {
-    let service = blocks("recipes.md", "systemd", "ini").remove(0);
+    let service = blocks("guide/recipes.md", "systemd", "ini").remove(0);
     assert_runs_once(service.lines().find_map(|line| line.strip_prefix("ExecStart=")).unwrap()).await;
 }
 
 pub(crate) async fn systemd_accepts_the_units() {
     let directory = tempfile::tempdir().unwrap();
     let files = ["reindex.service", "reindex.timer"].map(|name| directory.path().join(name));
-    let units: [String; 2] = blocks("recipes.md", "systemd", "ini").try_into().unwrap();
+    let units: [String; 2] = blocks("guide/recipes.md", "systemd", "ini").try_into().unwrap();
     for (file, unit) in files.iter().zip(units) {
         // systemd requires the program to exist.
         fs::write(file, unit.replace("/usr/local/bin/lockctl", "/bin/sh")).unwrap();
@@ -67,7 +67,7 @@ pub(crate) async fn systemd_accepts_the_units() {
 }
 
 pub(crate) async fn the_command_of_the_kubernetes_job_runs() {
-    let job: Value = serde_saphyr::from_str(&only("recipes.md", "Kubernetes", "yaml")).unwrap();
+    let job: Value = serde_saphyr::from_str(&only("guide/recipes.md", "Kubernetes", "yaml")).unwrap();
     let container = &job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0];
     let words = ["command", "args"].into_iter().flat_map(|key| container[key].as_array().unwrap());
     assert_runs_once(&Vec::from_iter(words.map(|word| word.as_str().unwrap())).join(" ")).await;

@@ -9,11 +9,11 @@ use crate::terminal::Terminal;
 
 pub(crate) async fn the_examples_work_with_the_documented_role() {
     let cluster = Kubernetes::start().await.unwrap();
-    cluster.create_namespace("shop", &only("kubernetes.md", "Permissions", "yaml"));
+    cluster.create_namespace("shop", &only("backends/kubernetes.md", "Permissions", "yaml"));
     let terminal = Terminal::for_code("").await;
     let files = cluster.file("").display().to_string();
 
-    let commands = only("kubernetes.md", "Connect from outside the cluster", "sh");
+    let commands = only("backends/kubernetes.md", "Connect from outside the cluster", "sh");
     let script = format!("export KUBECONFIG={files}/kubeconfig KUBECACHEDIR={files}/cache\n{commands}");
     let shown = terminal.run("sh", &script).await.expect_success();
     assert!(shown.contains("HOLDER") && shown.contains(&format!(" {}_", lock_core::About::this_process().host)));
@@ -28,8 +28,8 @@ pub(crate) async fn the_examples_work_with_the_documented_role() {
          cp {files}/shop.token {account}/token; export KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT={port}"
     );
     for (manifest, template) in [
-        (only("kubernetes.md", "A Deployment with one leader", "yaml"), "/spec/template/spec"),
-        (only("recipes.md", "Kubernetes", "yaml"), "/spec/jobTemplate/spec/template/spec"),
+        (only("backends/kubernetes.md", "A Deployment with one leader", "yaml"), "/spec/template/spec"),
+        (only("guide/recipes.md", "Kubernetes", "yaml"), "/spec/jobTemplate/spec/template/spec"),
     ] {
         let object: Value = cluster.kubectl("-n shop create -o json -f -", &manifest).parse().unwrap();
         let pod = object.pointer(template).unwrap();

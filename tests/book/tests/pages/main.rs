@@ -5,6 +5,7 @@
 
 mod book;
 mod fencing;
+mod guarantees;
 mod jobs;
 mod kubernetes;
 mod links;
@@ -37,6 +38,9 @@ fn main() -> ExitCode {
         links::every_link_has_a_target,
         links::every_page_is_in_the_summary,
         book::every_piece_of_code_is_run,
+        guarantees::each_fault_is_marked_as_its_requirement_is_met,
+        guarantees::tokens_order_and_waits_are_the_declared_ones,
+        guarantees::each_backends_page_states_its_declared_assumption,
         jobs::the_line_for_cron_runs,
         jobs::the_systemd_unit_runs_a_short_job_on_one_host_only,
         jobs::systemd_accepts_the_units,
@@ -55,7 +59,6 @@ fn main() -> ExitCode {
         reference::every_error_kind_and_loss_reason_is_documented,
         reference::every_exit_status_is_documented,
         reference::every_message_in_troubleshooting_is_in_the_source,
-        reference::the_documented_guarantees_are_the_declared_ones,
         scripts::the_scripts_run,
         scripts::the_install_commands_are_those_of_the_readme,
         scripts::the_commands_of_the_comparison_run,
@@ -63,7 +66,7 @@ fn main() -> ExitCode {
         scripts::the_steps_of_a_migration_run,
         scripts::fencing_tokens_go_on_rising_after_a_move,
         scripts::a_force_release_applies_to_the_holder_that_was_seen,
-        structure::the_guide_and_the_reference_stay_short,
+        structure::every_page_is_in_the_folder_of_its_part,
         structure::every_backends_page_has_the_same_sections,
         structure::only_the_compatibility_page_names_older_releases,
     ];
@@ -72,6 +75,7 @@ fn main() -> ExitCode {
         network_backend::an_extension_can_be_retried_after_a_lost_response,
         other_tools::clients_that_set_a_key_exclude_and_are_excluded,
         scripts::the_steps_of_the_conformance_workflow_run,
+        scripts::the_three_uses_in_the_readme_run,
         secured::the_redis_examples_work_with_tls_and_the_documented_acl,
         secured::the_cluster_example_works_with_the_documented_acls,
         secured::the_sentinel_example_works_with_the_documented_acls,

@@ -29,10 +29,22 @@ pub(crate) fn read(path: &str) -> String {
     fs::read_to_string(project(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// Returns the names of all pages, without the table of contents.
+/// Returns the paths of all pages below `docs/`, without the table of contents.
 pub(crate) fn pages() -> BTreeSet<String> {
-    let files = fs::read_dir(project("docs")).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
-    files.filter(|name| name.ends_with(".md") && name != "SUMMARY.md").collect()
+    let mut pages = BTreeSet::new();
+    let mut folders = vec![PathBuf::new()];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(project("docs").join(&folder)).unwrap().map(Result::unwrap) {
+            let path = folder.join(entry.file_name());
+            if entry.path().is_dir() {
+                folders.push(path);
+            } else if path.extension().is_some_and(|extension| extension == "md") {
+                pages.insert(path.display().to_string());
+            }
+        }
+    }
+    pages.remove("SUMMARY.md");
+    pages
 }
 
 struct Page {

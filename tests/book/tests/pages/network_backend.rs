@@ -1,4 +1,4 @@
-//! The test that `docs/writing-a-backend.md` shows.
+//! The test that `docs/backends/writing-a-backend.md` shows.
 use std::time::Duration;
 
 use lock_core::{Attempt, Backend, Claim, ErrorKind, Extension};

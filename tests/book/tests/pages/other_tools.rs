@@ -1,4 +1,4 @@
-//! Other tools for locks beside ours: `docs/migration.md`.
+//! Other tools for locks beside ours: `docs/guide/migration.md`.
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -12,7 +12,7 @@ use crate::terminal::{CONSUL, JAVAC, Terminal};
 const MEETS_ANOTHER: &str = "#!/bin/sh\necho in >> inside\nuntil [ $(wc -l < inside) -gt 1 ]; do sleep 0.05; done\n";
 
 fn section(section: &str) -> Vec<Code> {
-    let code: Vec<_> = code("migration.md").into_iter().filter(|code| code.section == section).collect();
+    let code: Vec<_> = code("guide/migration.md").into_iter().filter(|code| code.section == section).collect();
     assert!(code.len() > 1, "migration.md has no section {section:?} with code of theirs and of ours");
     code
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use lock_lab::{Server, redis};
 
-use crate::markdown::{Code, blocks, code, pages, project, read};
+use crate::markdown::{Code, blocks, code, pages, project};
 
 const REDIS: &str = "redis://localhost";
 
@@ -15,16 +15,19 @@ fn programs(page: &str) -> impl Iterator<Item = Code> {
 }
 
 pub(crate) async fn recipes_use_a_real_client() {
-    for program in ["recipes.md", "periodic-jobs.md", "monitoring.md"].into_iter().flat_map(programs) {
+    for program in
+        ["guide/recipes.md", "guide/periodic-jobs.md", "reference/monitoring.md"].into_iter().flat_map(programs)
+    {
         assert!(program.text.contains(REDIS), "{}", program.text);
     }
 }
 
 pub(crate) async fn each_program_works_with_the_dependencies_that_it_names() {
+    let installation = blocks("guide/getting-started.md", "Install", "sh").concat();
     let mut by_commands = BTreeMap::<_, Vec<_>>::new();
     for page in pages() {
         for program in programs(&page) {
-            let commands = read("README.md") + &blocks(&page, &program.section, "sh").concat();
+            let commands = installation.clone() + &blocks(&page, &program.section, "sh").concat();
             let commands = commands.lines().filter(|line| line.starts_with("cargo add ")).map(str::to_owned);
             by_commands.entry(Vec::from_iter(commands)).or_default().push(program);
         }

@@ -11,15 +11,14 @@ const SOURCES: &[&str] = &[
     "tests/book/tests/pages/network_backend.rs",
     "tests/book/tests/pages/other_tools.rs",
     "tests/third-party/lock-sqlite/Cargo.toml",
-    "tests/third-party/lock-sqlite/src/lib.rs",
     "tests/third-party/lock-sqlite/tests/conformance.rs",
 ];
 
 pub(crate) fn is_quote(page: &str, code: &Code) -> bool {
     match code.language.as_str() {
         "rust,ignore" => true,
-        "toml" => page == "internals-conformance.md",
-        "sql" => page == "writing-a-backend.md",
+        "toml" => page == "reference/conformance-suite.md",
+        "sql" => page == "backends/writing-a-backend.md",
         _ => false,
     }
 }

@@ -2,10 +2,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use lock_config::{LockConfig, Scheme, Schemes};
-use lock_core::{Order, Restart, Scope};
 use serde_json::{Value, json};
 
 use crate::markdown::{only, project, read, table};
@@ -70,15 +68,16 @@ pub(crate) fn features() -> Names {
 
 pub(crate) async fn every_scheme_and_url_option_is_on_its_backends_page() {
     for scheme in backends() {
-        let page = format!("{}.md", scheme.name());
+        let page = format!("backends/{}.md", scheme.name());
         assert_eq!(documented(&page, "URL and options", "URL", Some(':')), names_of(&scheme), "{page}");
         assert_eq!(documented(&page, "URL and options", "option", Some('=')), options_of(&scheme), "{page}");
     }
 }
 
 pub(crate) async fn every_configuration_field_is_documented_and_in_the_example() {
-    assert_eq!(documented("configuration.md", "Fields", "field", None), fields());
-    let examples = [only("configuration.md", "Fields", "toml"), only("migration.md", "Between backends", "toml")];
+    assert_eq!(documented("reference/configuration.md", "Fields", "field", None), fields());
+    let examples =
+        [only("reference/configuration.md", "Fields", "toml"), only("guide/migration.md", "Between backends", "toml")];
     let examples = examples.map(|example| example.parse::<toml::Table>().unwrap());
     let shown = examples.iter().flat_map(|example| example["locks"].as_table().unwrap().keys().cloned());
     assert_eq!(Names::from_iter(shown), fields());
@@ -86,18 +85,18 @@ pub(crate) async fn every_configuration_field_is_documented_and_in_the_example()
 
 pub(crate) async fn every_requirement_is_documented() {
     let requirements = expected_by(&Schemes::builtin(), json!({ "url": "memory:", "require": "unknown" }));
-    assert_eq!(documented("configuration.md", "Required guarantees", "requirement", None), requirements);
+    assert_eq!(documented("backends/guarantees.md", "Requiring a guarantee", "requirement", None), requirements);
 }
 
 pub(crate) async fn every_cargo_feature_is_documented() {
-    assert_eq!(documented("configuration.md", "Cargo features", "feature", None), features());
+    assert_eq!(documented("reference/configuration.md", "Cargo features", "feature", None), features());
 }
 
 pub(crate) async fn every_error_kind_and_loss_reason_is_documented() {
     let kinds = variants("lock-core/src/error.rs", "ErrorKind");
-    assert_eq!(documented("errors.md", "Error kinds", "kind", None), kinds);
+    assert_eq!(documented("reference/errors.md", "Error kinds", "kind", None), kinds);
     let reasons = variants("lock-core/src/loss_reason.rs", "LossReason");
-    assert_eq!(documented("errors.md", "Loss reasons", "reason", None), reasons);
+    assert_eq!(documented("reference/errors.md", "Loss reasons", "reason", None), reasons);
 }
 
 pub(crate) async fn every_exit_status_is_documented() {
@@ -105,7 +104,7 @@ pub(crate) async fn every_exit_status_is_documented() {
     let constants = source.lines().filter_map(|line| line.split_once(": Self = Self(")?.1.strip_suffix(");"));
     // These have no constant: the test harness chooses the first two, and the last depends on the signal.
     let statuses = constants.clone().chain(["2", "101", "128 + n"]).map(str::to_owned).collect();
-    assert_eq!(documented("lockctl.md", "Exit statuses", "status", None), statuses);
+    assert_eq!(documented("reference/lockctl.md", "Exit statuses", "status", None), statuses);
 
     let manual = Terminal::for_code("").await.run("sh", "lockctl man run").await.expect_success();
     for status in constants.filter(|status| *status != "0") {
@@ -128,56 +127,7 @@ pub(crate) async fn every_message_in_troubleshooting_is_in_the_source() {
     let crates = backends.iter().map(Scheme::name).chain(["cli", "config", "core", "fence", "net"]);
     let paths = crates.map(|name| format!("lock-{name}/src")).chain(["lock-etcd/protoc-check".into()]);
     let source = String::from_iter(paths.map(|path| source_in(&project(&path))));
-    for message in documented("troubleshooting.md", "Messages", "the message contains", None) {
+    for message in documented("reference/troubleshooting.md", "Messages", "the message contains", None) {
         assert!(source.contains(&message), "no message contains {message:?}");
     }
-}
-
-pub(crate) async fn the_documented_guarantees_are_the_declared_ones() {
-    let rows = table("concepts.md", "Choosing a backend", "backend");
-    let readme = read("README.md");
-    for scheme in backends() {
-        let name = scheme.name();
-        let declared = scheme.capabilities().unwrap();
-        let page = read(&format!("docs/{name}.md")).replace('\n', " ").replace('`', "");
-        let assumption = format!("Mutual exclusion holds as long as {}.", declared.assumption);
-        assert!(page.contains(&assumption), "{name}.md lacks {assumption:?}");
-
-        let scope = if declared.scope == Scope::Network { "network" } else { "host" };
-        let restart = match declared.restart {
-            Restart::Everything => "keeps held locks",
-            Restart::Tokens => "can lose held locks",
-            Restart::TokensNoHolders => "ends all holders",
-            other => panic!("{name}: {other}"),
-        };
-        // A queue that gives no guarantee is declared as no order.
-        let order = match (declared.order, name) {
-            (Order::Fifo, _) => "FIFO",
-            (_, "redis" | "redlock" | "mysql" | "kubernetes" | "s3") => "best effort",
-            _ => "none",
-        };
-        let wait = format!("{} s", declared.longest_life(Duration::from_secs(30)).as_millis() as f64 / 1000.0);
-        let row = [name, scope, restart, order, &wait];
-        assert!(rows.iter().any(|documented| documented[..row.len()] == row), "concepts.md lacks {row:?}");
-        let in_readme = readme.lines().find(|line| line.contains(&format!("](docs/{name}.md) | `"))).unwrap();
-        assert!(in_readme.ends_with(&format!("| {order} |")), "{in_readme}");
-    }
-    for (url, page) in [
-        ("redis://host?proxy=true", "redis"),
-        ("redis://host?replicas=1", "redis-sentinel"),
-        ("redis+sentinel://host/main", "redis-sentinel"),
-        ("redis+sentinel://host/main?replicas=1", "redis-sentinel"),
-        ("redis+cluster://host", "redis-cluster"),
-        ("redis+cluster://host?replicas=1", "redis-cluster"),
-        ("redis://host?lock_delay=30s", "redis-lock-delay"),
-        ("redis+sentinel://host/main?lock_delay=30s", "redis-lock-delay"),
-        ("redis+cluster://host?lock_delay=30s&prefix={a}", "redis-lock-delay"),
-    ] {
-        let assumption = Schemes::builtin().builder(url).unwrap().capabilities().assumption;
-        let words = Vec::from_iter(read(&format!("docs/{page}.md")).split_whitespace().map(str::to_owned));
-        assert!(words.join(" ").replace('`', "").contains(assumption), "{page}: {assumption}");
-    }
-    let delayed = Schemes::builtin().builder("redis://host").unwrap().takeover_delay(Duration::from_secs(30)).unwrap();
-    let page = read("docs/takeover-delay.md").replace('\n', " ").replace('`', "");
-    assert!(page.contains(delayed.capabilities().assumption));
 }

@@ -6,7 +6,7 @@ use crate::terminal::Terminal;
 
 pub(crate) async fn two_runs_of_the_workflow_do_not_overlap() {
     let server = Server::start(minio).await.unwrap();
-    let workflow = only("s3.md", "GitHub Actions", "yaml");
+    let workflow = only("backends/s3.md", "GitHub Actions", "yaml");
     let (_, last_step) = workflow.rsplit_once("- run: ").unwrap();
     let step = last_step.trim().replace("./deploy", "/usr/local/bin/reindex");
     let (id, secret) = MINIO_KEYS;

@@ -23,7 +23,8 @@ fn assert_valid_cargo_command(line: &str) {
 }
 
 pub(crate) async fn the_install_commands_are_those_of_the_readme() {
-    for page in pages().iter().filter(|page| *page != "fault-injection.md") {
+    read("README.md").lines().filter(|line| line.starts_with("cargo add ")).for_each(assert_valid_cargo_command);
+    for page in pages().iter().filter(|page| *page != "backends/fault-injection.md") {
         for code in code(page).iter().filter(|code| code.text.starts_with("cargo ")) {
             code.text.lines().for_each(assert_valid_cargo_command);
         }
@@ -52,12 +53,8 @@ pub(crate) async fn the_scripts_run() {
 /// The whole comparison takes minutes, so this runs a small part of it.
 pub(crate) async fn the_commands_of_the_comparison_run() {
     let terminal = Terminal::for_code("").await;
-    std::fs::create_dir(terminal.directory.path().join("docs")).unwrap();
-    for name in ["comparison", "recovery-defaults", "exploration", "exploration-defaults"] {
-        let file = format!("docs/{name}.json");
-        std::fs::copy(project(&file), terminal.directory.path().join(&file)).unwrap();
-    }
-    for script in blocks("fault-injection.md", "Reproducing the results", "sh") {
+    std::os::unix::fs::symlink(project("docs"), terminal.directory.path().join("docs")).unwrap();
+    for script in blocks("backends/fault-injection.md", "Reproducing the results", "sh") {
         let script = script.replace("cargo run -p lock-compare --", "lock-compare");
         let script = script.replace("scripts/compare run --profile", "lock-compare run --backends file --profile");
         let script = script.replace("scripts/compare run", "lock-compare run --scenarios S0 --backends file");
@@ -74,7 +71,7 @@ pub(crate) async fn the_commands_of_the_comparison_run() {
 
 /// The whole suite takes minutes, so this runs one group of it.
 pub(crate) async fn the_steps_of_the_conformance_workflow_run() {
-    let workflow: Value = serde_saphyr::from_str(&only("conformance.md", "Testing a service", "yaml")).unwrap();
+    let workflow: Value = serde_saphyr::from_str(&only("guide/conformance.md", "Testing a service", "yaml")).unwrap();
     let job = &workflow["jobs"]["conformance"];
     let mut steps = job["steps"].as_array().unwrap().iter().filter_map(|step| step["run"].as_str());
     let installation = steps.next().unwrap();
@@ -87,9 +84,25 @@ pub(crate) async fn the_steps_of_the_conformance_workflow_run() {
     assert!(report.contains("name=\"1_exclusion::") && report.contains("failures=\"0\""), "{report}");
 }
 
+pub(crate) async fn the_three_uses_in_the_readme_run() {
+    let sections = ["Swap the backend by configuration", "Run the conformance suite in CI", "Compare their safety"];
+    let [swap, conformance, compare] = sections.map(|section| only("../README.md", section, "sh"));
+    let terminal = Terminal::for_code(&format!("{swap}{conformance}")).await;
+
+    assert!(terminal.run("sh", &swap).await.expect_success().starts_with("fencing token "));
+    let refused = terminal.run("sh", &swap.replace("etcd://localhost", "redis://localhost")).await;
+    assert_eq!(refused.status, Some(78), "{refused:#?}");
+
+    terminal.run("sh", &format!("{} 1_exclusion", conformance.trim_end())).await.expect_success();
+    assert!(terminal.lines_of("conformance.xml").concat().contains("failures=\"0\""));
+
+    let comparison = terminal.run("sh", &compare).await.expect_success();
+    assert!(comparison.contains("Differences between") && comparison.contains("zookeeper://"), "{comparison}");
+}
+
 pub(crate) async fn locks_that_are_held_for_too_long_are_found() {
     let terminal = Terminal::for_code("").await;
-    let search = only("operations.md", "Checking a service", "sh");
+    let search = only("guide/operations.md", "Checking a service", "sh");
     let under_a_lock =
         |search: &str| format!("lockctl run --label nightly reindex -- sh -c '{}'", search.replace('\'', "'\\''"));
     assert_eq!(terminal.run("sh", &under_a_lock(&search)).await.expect_success(), "");
@@ -98,10 +111,10 @@ pub(crate) async fn locks_that_are_held_for_too_long_are_found() {
 }
 
 pub(crate) async fn the_steps_of_a_migration_run() {
-    let settings = only("migration.md", "Between backends", "toml");
+    let settings = only("guide/migration.md", "Between backends", "toml");
     let terminal = Terminal::for_code(&settings).await;
     terminal.write("locks.toml", &terminal.localize(&settings));
-    for step in blocks("migration.md", "Between backends", "sh") {
+    for step in blocks("guide/migration.md", "Between backends", "sh") {
         let done = terminal.run("sh", &step).await;
         let has_warning = done.status == Some(1) && step.starts_with("lockctl doctor");
         assert!((done.status == Some(0) || has_warning) && done.stderr.is_empty(), "{step}\n{done:#?}");
@@ -111,9 +124,9 @@ pub(crate) async fn the_steps_of_a_migration_run() {
 }
 
 pub(crate) async fn fencing_tokens_go_on_rising_after_a_move() {
-    let steps = blocks("migration.md", "With downtime", "sh");
+    let steps = blocks("guide/migration.md", "With downtime", "sh");
     let step = steps.iter().find(|step| step.contains("token-offset")).unwrap();
-    let settings = only("migration.md", "With downtime", "toml");
+    let settings = only("guide/migration.md", "With downtime", "toml");
     let terminal = Terminal::for_code(step).await;
     let token = async |options: &str| -> u64 {
         let script = format!("lockctl run {options} reindex -- sh -c 'echo $LOCK_TOKEN'");
@@ -129,7 +142,7 @@ pub(crate) async fn fencing_tokens_go_on_rising_after_a_move() {
 
 pub(crate) async fn a_force_release_applies_to_the_holder_that_was_seen() {
     let terminal = Terminal::for_code("").await;
-    let force_release = only("operations.md", "Force-releasing a lock", "sh");
+    let force_release = only("guide/operations.md", "Force-releasing a lock", "sh");
     let holder = |token: &str| {
         let force_release = force_release.replace("4711", token);
         terminal.write("take", &format!("#!/bin/bash -eu\n{force_release}echo still here\n"));

@@ -11,7 +11,7 @@ use crate::terminal::Terminal;
 
 pub(crate) const PERMISSIONS: &str = "Permissions";
 pub(crate) const CONNECT: &str = "Connect with TLS and a password";
-pub(crate) const UPGRADE: &str = "Upgrading from 98077d3";
+pub(crate) const UPGRADE: &str = "From 0.1.0";
 
 /// Uses the operations that a plain run does not. The force-release ends the run with status 70.
 const OTHER_OPERATIONS: &str = "lockctl run held -- sh -ec \
@@ -55,7 +55,7 @@ async fn start_redis(kind: Kind, hosts: &'static str) -> Terminal {
 
 async fn create_redis_user(terminal: &Terminal, servers: &[SocketAddr]) {
     for port in servers.iter().map(SocketAddr::port) {
-        let grant = only("redis.md", PERMISSIONS, "sh").replace("redis-cli", &format!("redis-cli -p {port}"));
+        let grant = only("backends/redis.md", PERMISSIONS, "sh").replace("redis-cli", &format!("redis-cli -p {port}"));
         assert_eq!(terminal.run("sh", &grant).await.expect_success(), "OK\n");
     }
 }
@@ -80,15 +80,15 @@ pub(crate) async fn the_redis_examples_work_with_tls_and_the_documented_acl() {
     let terminal = start_redis(Kind::Redis, "redis.example.com:6380").await;
 
     // The doc test only compiles the program, so its URL is used here.
-    let program = terminal.localize(&only("redis.md", CONNECT, "rust,no_run"));
+    let program = terminal.localize(&only("backends/redis.md", CONNECT, "rust,no_run"));
     let locks = fencelock::connect(program.split('"').nth(1).unwrap()).await.unwrap();
     locks.lock("reindex").run(|_lease| async {}).await.unwrap();
 
-    terminal.write("locks.toml", &terminal.localize(&only("configuration.md", "Fields", "toml")));
-    terminal.run("sh", &only("configuration.md", "Fields", "sh")).await.expect_success();
+    terminal.write("locks.toml", &terminal.localize(&only("reference/configuration.md", "Fields", "toml")));
+    terminal.run("sh", &only("reference/configuration.md", "Fields", "sh")).await.expect_success();
     assert_eq!(terminal.lines_of("runs"), ["reindex"]);
 
-    assert_example_works(&terminal, "redis.md").await;
+    assert_example_works(&terminal, "backends/redis.md").await;
 }
 
 pub(crate) async fn the_sentinel_example_works_with_the_documented_acls() {
@@ -98,10 +98,11 @@ pub(crate) async fn the_sentinel_example_works_with_the_documented_acls() {
     let (data_servers, sentinels) = addresses.split_at(3);
     create_redis_user(&terminal, data_servers).await;
     for sentinel in sentinels {
-        let grant = only("redis-sentinel.md", PERMISSIONS, "sh").replace("26379", &sentinel.port().to_string());
+        let grant =
+            only("backends/redis-sentinel.md", PERMISSIONS, "sh").replace("26379", &sentinel.port().to_string());
         assert_eq!(terminal.run("sh", &grant).await.expect_success(), "OK\n");
     }
-    let example = only("redis-sentinel.md", "Connect through Sentinel", "sh")
+    let example = only("backends/redis-sentinel.md", "Connect through Sentinel", "sh")
         .replace("s1,s2,s3", &format!("app@{},{},{}", sentinels[0], sentinels[1], sentinels[2]))
         .replace('?', "?sentinel_username=watcher&password_file=/run/secrets/redis&");
     terminal.run("sh", &example).await.expect_success();
@@ -116,12 +117,13 @@ pub(crate) async fn the_sentinel_example_works_with_the_documented_acls() {
 pub(crate) async fn the_cluster_example_works_with_the_documented_acls() {
     let terminal = terminal().await;
     let cluster = RedisCluster::start(3, 1, |setup, _| setup).await.unwrap();
-    let grants = ["redis.md", "redis-cluster.md"].map(|page| only(page, PERMISSIONS, "sh")).join("\n");
+    let grants =
+        ["backends/redis.md", "backends/redis-cluster.md"].map(|page| only(page, PERMISSIONS, "sh")).join("\n");
     for node in cluster.servers() {
         let grants = grants.replace("redis-cli", &format!("redis-cli -p {}", node.address().port()));
         assert_eq!(terminal.run("sh", &grants).await.expect_success(), "OK\nOK\n");
     }
-    let example = only("redis-cluster.md", "Connect to a cluster", "sh")
+    let example = only("backends/redis-cluster.md", "Connect to a cluster", "sh")
         .replace("n1,n2,n3", &format!("app@{}", cluster.servers()[0].address()))
         .replace('?', "?password_file=/run/secrets/redis&");
     terminal.run("sh", &example).await.expect_success();
@@ -134,7 +136,7 @@ pub(crate) async fn the_cluster_example_works_with_the_documented_acls() {
 
 pub(crate) async fn the_redlock_example_works_with_tls_and_the_documented_acl() {
     let terminal = start_redis(Kind::Redlock, "one:6380,two:6380,three:6380").await;
-    assert_example_works(&terminal, "redlock.md").await;
+    assert_example_works(&terminal, "backends/redlock.md").await;
 }
 
 pub(crate) async fn the_etcd_example_works_with_tls_and_the_documented_role() {
@@ -144,9 +146,9 @@ pub(crate) async fn the_etcd_example_works_with_tls_and_the_documented_role() {
     terminal.substitute("one,two,three", deployment.access.hosts());
     // doctor warns about the version that Debian has.
     terminal.substitute("lockctl doctor", "lockctl doctor || [ $? = 1 ]");
-    let [grant, enable] = blocks("etcd.md", PERMISSIONS, "sh").try_into().unwrap();
+    let [grant, enable] = blocks("backends/etcd.md", PERMISSIONS, "sh").try_into().unwrap();
     terminal.run("sh", &(enable + &grant)).await.expect_success();
-    assert_example_works(&terminal, "etcd.md").await;
+    assert_example_works(&terminal, "backends/etcd.md").await;
 }
 
 pub(crate) async fn the_zookeeper_example_works_with_tls_and_the_documented_acl() {
@@ -156,9 +158,9 @@ pub(crate) async fn the_zookeeper_example_works_with_tls_and_the_documented_acl(
     terminal
         .substitute("zkCli.sh -server localhost:2181", format!("/usr/share/zookeeper/bin/zkCli.sh -server {plain}"));
     terminal.substitute("one:2281,two:2281,three:2281", deployment.access.hosts());
-    let done = terminal.run("sh", &only("zookeeper.md", PERMISSIONS, "sh")).await;
+    let done = terminal.run("sh", &only("backends/zookeeper.md", PERMISSIONS, "sh")).await;
     assert!(done.stderr.contains("Created /lock"), "{done:#?}");
-    assert_example_works(&terminal, "zookeeper.md").await;
+    assert_example_works(&terminal, "backends/zookeeper.md").await;
 }
 
 pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
@@ -170,8 +172,8 @@ pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
     terminal.substitute("psql", admin.get_program().display().to_string());
     terminal.substitute("db.example.com", address.to_string());
     terminal.substitute("$ADMIN_URL", format!("postgres://postgres@{address}/shop"));
-    let upgrade = only("compatibility.md", UPGRADE, "sh");
-    let [create, grant] = blocks("postgres.md", PERMISSIONS, "sh").try_into().unwrap();
+    let upgrade = only("reference/compatibility.md", UPGRADE, "sh");
+    let [create, grant] = blocks("backends/postgres.md", PERMISSIONS, "sh").try_into().unwrap();
     terminal.run("sh", &(create + &grant)).await.expect_success();
     terminal
         .run("sh", "lockctl run a --once-per 1h --url postgres://reports:word@db.example.com/shop true")
@@ -184,7 +186,7 @@ pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
     terminal.run("sh", &format!("psql \"$ADMIN_URL\" -c '{downgrade}'\n{upgrade}\n{check}")).await.expect_success();
     let url = "postgres://app@db.example.com/shop?password_file=/run/secrets/postgres";
     terminal.run("sh", &format!("lockctl run a --once-per 1h --url '{url}' true")).await.expect_success();
-    assert_example_works(&terminal, "postgres.md").await;
+    assert_example_works(&terminal, "backends/postgres.md").await;
 }
 
 pub(crate) async fn the_printed_mysql_schema_is_enough_for_doctor() {
@@ -194,5 +196,5 @@ pub(crate) async fn the_printed_mysql_schema_is_enough_for_doctor() {
     terminal.substitute("db.example.com", deployment.access.hosts());
     let socket = server.directory().join("mysql.sock");
     terminal.substitute("| mysql", format!("| mariadb --no-defaults -uroot -S {}", socket.display()));
-    terminal.run("sh", &only("mysql.md", PERMISSIONS, "sh")).await.expect_success();
+    terminal.run("sh", &only("backends/mysql.md", PERMISSIONS, "sh")).await.expect_success();
 }

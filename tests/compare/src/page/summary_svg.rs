@@ -1,4 +1,4 @@
-//! Draws the featured rows of the summary as `docs/summary.svg`, which the README shows.
+//! Draws the featured rows of the summary as `docs/images/summary.svg`, which the README shows.
 use maud::{Markup, PreEscaped, html};
 
 use super::summary_html::class;

@@ -62,7 +62,7 @@ fn measured() -> Vec<String> {
 }
 
 fn comparison() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/comparison.json")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/data/comparison.json")
 }
 
 async fn report() -> String {

@@ -1,6 +1,6 @@
 //! The cases: one file for each rule of the contract, and one for each aspect of the client.
 //!
-//! A comment such as "Field case A7" cites the table of field cases in `docs/testing.md`.
+//! A comment such as "Field case A7" cites the table of field cases in `tests/field-cases.md`.
 mod client;
 mod contract;
 mod periodic;

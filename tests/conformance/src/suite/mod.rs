@@ -205,7 +205,7 @@ impl Suite {
     ///   suite can detect such a link only if the service responds within 50 ms.
     ///
     /// Version 3 adds cases for semaphores, sets of locks and leader election. They need no capability, so the expected
-    /// skips stay the same. `docs/internals-conformance.md` lists the later versions.
+    /// skips stay the same. `docs/reference/conformance-suite.md` lists the later versions.
     #[must_use]
     pub fn with_version(mut self, version: u32) -> Self {
         self.version = version;

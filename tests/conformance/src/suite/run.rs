@@ -31,7 +31,7 @@ impl Suite {
     ///
     /// Reads the standard test arguments from the command line (a filter, `--list`, `--exact`, `--skip`,
     /// `--test-threads` and so on), as well as `--suite`, `--strict`, `--fail-if-empty`, `--report` and `--junit`.
-    /// See `docs/conformance.md`.
+    /// See `docs/guide/conformance.md`.
     ///
     /// If this process is a child that a case has spawned, this method executes that case's commands instead of running
     /// the suite.

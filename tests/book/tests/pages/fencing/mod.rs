@@ -1,4 +1,4 @@
-//! Runs the code of `docs/fencing.md` on real resources.
+//! Runs the code of `docs/guide/fencing.md` on real resources.
 pub(crate) mod redis;
 pub(crate) mod sql;
 pub(crate) mod zookeeper;

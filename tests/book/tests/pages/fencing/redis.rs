@@ -11,7 +11,7 @@ pub(crate) async fn a_hash_refuses_late_writes() {
     let server = Server::start(lock_lab::redis).await.unwrap();
     let client = redis::Client::open(format!("redis://{}", server.address())).unwrap();
     let connection = client.get_multiplexed_async_connection().await.unwrap();
-    let script = redis::Script::new(&only("internals-fencing.md", "Redis", "lua"));
+    let script = redis::Script::new(&only("reference/fencing-by-hand.md", "Redis", "lua"));
     let run = async |token: FencingToken, write: &[&str]| -> redis::RedisResult<HashMap<String, String>> {
         script.key("order/4711").arg(token.as_u64()).arg(write).invoke_async(&mut connection.clone()).await
     };

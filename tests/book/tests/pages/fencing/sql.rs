@@ -6,7 +6,7 @@ use crate::fencing::tokens;
 use crate::markdown::{blocks, only};
 
 pub(crate) async fn a_database_refuses_late_writes() {
-    let [write, enter, enter_fence] = blocks("fencing.md", "SQL databases", "sql").try_into().unwrap();
+    let [write, enter, enter_fence] = blocks("guide/fencing.md", "SQL databases", "sql").try_into().unwrap();
     let [old, new] = tokens().map(|token| token.as_i64());
 
     let database = Connection::open_in_memory().unwrap();
@@ -33,7 +33,7 @@ pub(crate) async fn a_database_refuses_late_writes() {
 }
 
 pub(crate) async fn a_database_accepts_concurrent_readers_and_rejects_stale_holders() {
-    let [write, read] = blocks("internals-fencing.md", "SQL databases", "sql").try_into().unwrap();
+    let [write, read] = blocks("reference/fencing-by-hand.md", "SQL databases", "sql").try_into().unwrap();
     let database = Connection::open_in_memory().unwrap();
     let table = "CREATE TABLE orders AS SELECT 4711 AS id, 'new' AS status, 0 AS token, NULL AS written";
     database.execute_batch(table).unwrap();
@@ -51,12 +51,12 @@ pub(crate) async fn a_database_accepts_concurrent_readers_and_rejects_stale_hold
 pub(crate) async fn the_statement_and_the_crate_reject_each_others_stale_holders() {
     let pool = sqlx::SqlitePool::connect("sqlite::memory:").await.unwrap();
     let run = async |statement: String| sqlx::raw_sql(sqlx::AssertSqlSafe(statement)).execute(&pool).await.unwrap();
-    run(only("lock-fence.md", "Stores", "sql")).await;
+    run(only("reference/lock-fence.md", "Stores", "sql")).await;
     let locks = TestLocks::new();
     let guard = locks.hold_elsewhere("orders").await;
     let fence = SqlFence::enter(&pool, TokenRow::in_fence_table("fences", "orders"), &guard).await.unwrap();
 
-    let enter = &blocks("fencing.md", "SQL databases", "sql")[2];
+    let enter = &blocks("guide/fencing.md", "SQL databases", "sql")[2];
     for (token, changed) in [(guard.token().as_u64() - 1, 0), (guard.token().as_u64() + 1, 1)] {
         assert_eq!(run(enter.replace(":token", &token.to_string())).await.rows_affected(), changed);
     }
