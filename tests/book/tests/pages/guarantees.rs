@@ -20,7 +20,7 @@ pub(crate) async fn each_fault_is_marked_as_its_requirement_is_met() {
         Schemes::builtin().builder(url.as_str()).unwrap();
         for (require, mark) in requirements.into_iter().zip([restart, failover, clock_jump, data_loss]) {
             let config: LockConfig = serde_json::from_value(json!({ "url": url, "require": require })).unwrap();
-            let declared = if config.builder().is_ok() { "✓" } else { "✗" };
+            let declared = if config.builder().is_ok() { "safe" } else { "unsafe" };
             assert_eq!(mark, declared, "{require} on {url}");
         }
         schemes.insert(url.split([':', '+']).next().unwrap().to_owned());

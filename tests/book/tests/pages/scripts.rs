@@ -85,7 +85,8 @@ pub(crate) async fn the_steps_of_the_conformance_workflow_run() {
 }
 
 pub(crate) async fn the_three_uses_in_the_readme_run() {
-    let sections = ["Swap the backend by configuration", "Run the conformance suite in CI", "Compare their safety"];
+    let sections =
+        ["Swap the backend by configuration", "Run the conformance suite in CI", "Compare the safety of backends"];
     let [swap, conformance, compare] = sections.map(|section| only("../README.md", section, "sh"));
     let terminal = Terminal::for_code(&format!("{swap}{conformance}")).await;
 
