@@ -43,7 +43,7 @@ fn check_persistence(root: &Root<'_>) -> Finding {
             format!("the directory is in {ancestor}, where systems delete files that are old, or at a reboot"),
             "fencing tokens can restart from 1, and periodic jobs can run again; a cleaner other than \
              systemd-tmpfiles can also delete a held lock",
-            "use a permanent directory on disk, such as one in /var/lib",
+            "stop all clients, and move the directory to a permanent place on disk, such as /var/lib",
         ),
         None if is_volatile => Finding::warning(
             "file system",

@@ -34,6 +34,9 @@ impl Namespace {
     }
 
     /// Fails if the namespace is missing. After one success, it sends no more requests.
+    ///
+    /// A user who may neither make a dry run nor read the namespace passes this check, and sees free locks in a missing
+    /// one.
     pub(crate) async fn check_exists(&self, api: &ApiClient) -> Result<()> {
         let check = async || {
             let mut response = self.try_creation(api).await?;

@@ -108,6 +108,8 @@ async fn probe(session: &Arc<Session>, config: &S3Config, rounds: u8, trace: &Tr
 }
 
 /// Checks that the conditional writes are atomic, and that a read then returns the last one.
+///
+/// A server that rejects quoted ETags fails too.
 async fn check_writes(session: &Arc<Session>, probe: &Probe, trace: &Trace) -> Result<()> {
     let written_tag = match probe.run(&session.client).await.map_err(from_store)? {
         Verdict::Passed { e_tag } => e_tag,

@@ -1,5 +1,8 @@
 //! The environment variables through which `lockctl run` passes its configuration to a nested lockctl, meaning one that
 //! its command starts.
+//!
+//! A nested run has its own identity: no secret is copied out of `AWS_*`. If an S3 server gives each tenant its own
+//! bucket names, the keys therefore have to be in the configuration.
 mod options;
 
 use std::collections::BTreeMap;

@@ -218,6 +218,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
 
     /// Checks whether the service's permissions, settings and version are suitable for locks with this TTL. The default
     /// implementation checks nothing.
+    ///
+    /// Use it for faults that would otherwise show only later, such as a missing permission to delete, an eviction
+    /// policy or a cap on the TTL.
     async fn preflight(&self, ttl: Duration) -> Vec<Finding> {
         let _ = ttl;
         Vec::new()
@@ -234,6 +237,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     async fn close(&self) {}
 
     /// Receives the client's timeouts when the client is built. By default they are ignored.
+    ///
+    /// Limit a request by [`Timeouts::request_timeout`], so that the backend's own error reaches the caller. In
+    /// `extend`, do not give up on a slow response: the core retries meanwhile, and cancels the call.
     fn set_timeouts(&self, timeouts: Timeouts) {
         let _ = timeouts;
     }

@@ -154,6 +154,8 @@ impl LockClientBuilder {
     /// count, a program that times out and exits would start the delay anew on each run, and could never acquire the
     /// lock again. If the future is dropped, the client completes the delay in the background.
     ///
+    /// `min_hold`, `max_hold` and `auto_extend(false)` apply from the end of the delay.
+    ///
     /// All clients of a lock need a delay, though not the same one. A client's delay is also its maximum TTL. With a
     /// delay, each acquisition sends more requests, each lock name leaves a watermark, and shared locks are not
     /// supported. See `docs/reference/takeover-delay.md`.
@@ -187,6 +189,8 @@ impl LockClientBuilder {
     ///
     /// Each name adds about 25 series and the buckets of five histograms, so enable it only for a small, fixed set of
     /// names. Each [`LockClient::lock`] call registers the series of its name, with the current recorder.
+    ///
+    /// A permit has the name of its semaphore, and a set the lowest of its names.
     #[cfg(feature = "metrics")]
     #[must_use]
     pub fn lock_name_labels(mut self, enabled: bool) -> Self {

@@ -230,7 +230,7 @@ impl Lock {
     ///
     /// A waiter has no token. Redis and Redlock store only a waiter's owner ID and mode, and Redlock's readers do not
     /// queue. MySQL and Kubernetes store the first 16 waiters. Tasks that wait behind another task of the same client
-    /// have not reached the service, and are not included.
+    /// have not reached the service, and are not included. A waiter that has crashed is listed until its entry expires.
     ///
     /// # Errors
     ///

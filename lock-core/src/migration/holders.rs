@@ -77,6 +77,8 @@ impl Services {
 
     /// Returns the owner ID of the holder that has `token` in the current phase, or that received it in an earlier
     /// phase.
+    ///
+    /// After a third switch of one migration, only the token in the current phase matches.
     fn owner_of<'a>(&self, token: FencingToken, found: &'a Pair<Vec<Holder>>, record: Record) -> Option<&'a String> {
         // The offset that would turn this holder's stored token into `token`.
         let offset_of = |holder: &Holder| token.as_u64().checked_sub(holder.token?.as_u64());

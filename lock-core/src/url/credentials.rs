@@ -46,6 +46,9 @@ type Fetch = dyn Fn() -> Pin<Box<dyn Future<Output = Result<Credentials>> + Send
 /// run concurrently. The Kubernetes and S3 backends call the provider once a minute, and after the server rejects the
 /// credentials.
 ///
+/// An open connection is not reauthenticated. If the server closes it when its token expires, the client reconnects,
+/// and holders keep their locks.
+///
 /// The provider runs on the client's runtime, so it must not block. If a token is expensive to get, the provider should
 /// cache it.
 ///

@@ -100,6 +100,8 @@ impl Connection {
 
     /// Sends a request on this connection. If the auth token has expired, or the password or the cluster's auth setting
     /// has changed, replaces the token and sends the request again.
+    ///
+    /// Holders therefore keep their locks through `auth enable` and `auth disable`, except behind grpc-proxy.
     pub(crate) async fn request<T, F: Future<Output = ClientResult<T>>>(&self, send: impl Fn() -> F) -> Result<T> {
         let Some(tokens) = &self.tokens else { return send().await.map_err(classify) };
         let sent_at = Instant::now();

@@ -20,6 +20,7 @@ pub(crate) async fn release(store: &Store, leases: &Leases, claim: &Claim) -> Re
         // lease stays alive for the next claim, so its being alive proves nothing about this claim.
         if may_have_deleted_grant && leases.pool.is_assigned(lease.id, claim.owner) {
             // If the key is missing while its lease is alive, the first copy of the request has deleted it.
+            // A force-release that came first looks the same, and is then reported as this release.
             was_deleted = time_to_live(&store.cluster, lease.id).await?.is_some();
         }
         leases.recycle(claim, lease, in_doubt || !was_deleted);

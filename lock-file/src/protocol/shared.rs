@@ -11,6 +11,9 @@
 //!   group lease outlasts all of its readers.
 //! - A reader removes its entry before it checks for other readers. So if the last readers release concurrently, at
 //!   least one of them finds that no reader is left, and frees the lock.
+//!
+//! Readers use up several generations each, so their tokens have gaps. They join a lock one at a time, and the wait for
+//! their turn counts against their first lease.
 
 use std::time::Duration;
 

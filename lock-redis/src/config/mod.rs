@@ -336,6 +336,9 @@ impl RedisConfig {
     /// clients need the same delay. See `docs/backends/redis-lock-delay.md` for the failures that the delay does not
     /// cover.
     ///
+    /// A delay that exceeds the TTL also covers an old primary that keeps serving after a failover, for as long as the
+    /// difference. A delay below 30 s lowers the default TTL.
+    ///
     /// By default there is no delay. Every operation fails with [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig)
     /// if `delay` is not between 100 ms and 24 h, if the server is a proxy, or if a cluster is used with a prefix that
     /// has no hash tag. Redlock does not accept this setting.

@@ -164,7 +164,7 @@ impl<'a> ErrorResponse<'a> {
             "NOTLOCK" => Rejection::new(ErrorKind::Denied, "; to delete it anyway, add delete_foreign=true to the URL"),
             "TOOLONG" => Rejection::new(ErrorKind::InvalidConfig, ""),
             // These arms match only the start of the message, because a proxy's own error can contain the same words
-            // further on.
+            // further on. Over TLS, or with a database other than 0, `maxclients` can show as a closed connection.
             "ERR" if self.starts_with(&["max number of clients"]) => TRANSIENT,
             "ERR" if self.starts_with(&["the user executing the script", "acl failure"]) => PERMISSION,
             "ERR" if self.starts_with(&["this instance has cluster support disabled", "unknown command cluster"]) => {

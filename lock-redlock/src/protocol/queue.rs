@@ -4,6 +4,9 @@
 //!
 //! A claim joins the queue only after a rejection, or if its client has waited for the lock recently. An uncontended
 //! lock therefore needs no request to the queue. Readers do not queue: a release wakes all of them.
+//!
+//! If the queue's server has a grant that the majority has released, waiters notice a release within 2 s, or 6 s later
+//! if the first two have crashed. A turn lasts 120 ms, so a distant waiter can miss it.
 use std::time::Duration;
 
 use lock_core::{Attempt, Claim, Contention, Result};

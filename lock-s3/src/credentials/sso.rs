@@ -1,5 +1,7 @@
 //! Gets keys from IAM Identity Center, with the token of `aws sso login`. reqsign implements the protocol and refreshes
 //! the token. This module gives reqsign the settings, our HTTP client and a hash function.
+//!
+//! The role keys in `~/.aws/cli/cache` are not used, so the SSO session has to be valid.
 use std::collections::HashMap;
 use std::fmt;
 use std::path::PathBuf;

@@ -2,7 +2,8 @@
 //!
 //! The tunnel provides TLS without the client crate's `tls` feature. That feature always enables aws-lc-rs in rustls,
 //! which makes `ClientConfig::builder` panic in an application that uses ring. The client crate accepts no custom
-//! stream, so it connects to a loopback port, from which the tunnel forwards to the TLS stream.
+//! stream, so it connects to a loopback port, from which the tunnel forwards to the TLS stream. A session then
+//! uses four file descriptors.
 //!
 //! Any local process can connect to that port, and would then use our client certificate. So the first connection must
 //! present a secret, and no second connection is accepted.

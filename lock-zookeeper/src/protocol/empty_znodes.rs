@@ -3,6 +3,9 @@
 //!
 //! A client deletes only znodes that it created: it cannot distinguish another client's container from a persistent
 //! znode that an operator or kazoo relies on.
+//!
+//! The server removes those of a client that crashed. For one that never had a child, it needs the setting
+//! `znode.container.maxNeverUsedIntervalMs`.
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Mutex;

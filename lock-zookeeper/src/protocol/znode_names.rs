@@ -111,6 +111,8 @@ pub(crate) fn mode(znode: &str) -> Mode {
 
 /// Returns whether the deletion of this znode might leave another claim in the same position of the queue. That happens
 /// when Curator's writer downgrades to a reader.
+///
+/// Before Curator 5.5, such a writer loses its position instead.
 pub(crate) fn may_downgrade(znode: &str) -> bool {
     znode.contains(CURATOR_WRITER)
 }

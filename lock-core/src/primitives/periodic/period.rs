@@ -75,6 +75,8 @@ impl Period {
 
     /// Returns a warning if the recorded `watermark` is not the start of a period of this length. A job with another
     /// period length has then written the record, and caused this run to be skipped.
+    ///
+    /// Another job goes unnoticed if its last period starts at the same time, such as an hourly one at 00:00.
     pub(super) fn mismatch(self, name: &LockName, watermark: u64) -> Option<String> {
         if watermark.is_multiple_of(self.length.as_secs()) {
             return None;

@@ -1,6 +1,8 @@
 //! Sends each request to the primary of its slot in a Redis Cluster.
 //!
 //! The cluster client of the `redis` crate is not used, because it resends requests whose response was lost.
+//!
+//! If a holder's old node is removed before its next extension, it notices a force-release only at that extension.
 pub(super) mod list;
 mod membership;
 mod node;

@@ -198,6 +198,9 @@ impl Sentinel {
     }
 
     /// Returns the replicas and the primary, or `None` if the request is denied or a replica is not announced.
+    ///
+    /// So the permission for `SENTINEL REPLICAS` is optional. Without it, a client follows a failover only once half of
+    /// the sentinels that respond report it.
     async fn servers(&self, connection: &Arc<Connection>, service: &Fields) -> Option<Vec<Address>> {
         let count = number(service, "num-slaves")?;
         let replicas: Vec<Fields> =

@@ -85,9 +85,14 @@ pub(crate) async fn every_link_has_a_target() {
             check(page, page, link);
         }
     }
-    for page in
-        ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "examples/operator/README.md", "examples/orders/README.md"]
-    {
+    for page in [
+        "README.md",
+        "CONTRIBUTING.md",
+        "CHANGELOG.md",
+        "examples/operator/README.md",
+        "examples/orders/README.md",
+        "tests/field-cases.md",
+    ] {
         let targets = Links::of(page).targets;
         let in_book = targets.iter().filter_map(|link| link.trim_start_matches("../").strip_prefix("docs/"));
         in_book.for_each(|link| check(page, "README.md", link));

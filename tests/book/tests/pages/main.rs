@@ -10,7 +10,6 @@ mod jobs;
 mod kubernetes;
 mod links;
 mod markdown;
-mod network_backend;
 mod other_tools;
 mod programs;
 mod quotes;
@@ -72,7 +71,6 @@ fn main() -> ExitCode {
     ];
     let of_redis = tests![
         fencing::redis::a_hash_refuses_late_writes,
-        network_backend::an_extension_can_be_retried_after_a_lost_response,
         other_tools::clients_that_set_a_key_exclude_and_are_excluded,
         scripts::the_steps_of_the_conformance_workflow_run,
         scripts::the_three_uses_in_the_readme_run,

@@ -8,7 +8,6 @@ const SOURCES: &[&str] = &[
     "tests/pgtable/tests/conformance.rs",
     "lock-config/examples/worker.rs",
     "tests/book/tests/pages/fencing/zookeeper.rs",
-    "tests/book/tests/pages/network_backend.rs",
     "tests/book/tests/pages/other_tools.rs",
     "tests/third-party/lock-sqlite/Cargo.toml",
     "tests/third-party/lock-sqlite/tests/conformance.rs",
