@@ -40,7 +40,7 @@ use crate::value::Value;
 ///
 /// Only `url` is required. `require` lists guarantees, and building a client fails if the backend lacks one.
 /// [`connect`](Self::connect) also checks them against the server's settings. See `docs/reference/configuration.md` for
-/// all fields, their defaults and the guarantees.
+/// all fields and their defaults, and `docs/backends/guarantees.md` for the guarantees.
 ///
 /// Any self-describing serde format works, such as TOML, YAML or JSON. Sources that have only strings, such as
 /// environment variables, work too.

@@ -32,7 +32,8 @@
 //! | `memory:?private=true` | a new store in process memory | tasks that use this client |
 //!
 //! All backends are enabled by default except `etcd`, which requires `protoc` to build. See
-//! `docs/reference/configuration.md` for the URL syntax and the cargo features, including the choice of TLS provider.
+//! `docs/reference/configuration.md` for the cargo features, including the choice of TLS provider, and
+//! `docs/reference/connections.md` for the URL syntax.
 //!
 //! To use a custom backend, add it to a [`Schemes`] and call [`Schemes::connect`]. There is no global registry: pass
 //! the `Schemes` value to the code that connects.
