@@ -13,7 +13,7 @@ use lock_lab::{Server, postgres};
 
 use crate::markdown::{only, project};
 
-const PAGE: &str = "writing-a-backend.md";
+const PAGE: &str = "backends/writing-a-backend.md";
 
 /// Commits the working tree to a new repository, and returns its git URL in quotes.
 fn publish(directory: &Path) -> String {
