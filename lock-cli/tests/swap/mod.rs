@@ -53,7 +53,8 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_each_with(namespaces::one_configuration_runs_every_primitive, distance).on_servers();
     tests.on_each(namespaces::a_long_listing_stays_in_its_namespace).in_ci(&[Etcd]);
     tests.on_each(namespaces::the_suite_passes_in_a_namespace);
-    tests.on_each(other_executor::the_async_api_needs_no_tokio_runtime).in_ci(&[File, Redis, Etcd]);
+    tests.on_each_with(other_executor::the_async_api_needs_no_tokio_runtime, None).in_ci(&[File, Redis, Etcd]);
+    tests.on_each_with(other_executor::the_async_api_needs_no_tokio_runtime, distance).on_servers();
     tests.on_each(output::times_count_from_the_grant_and_from_the_start_of_the_wait).in_ci(&[Etcd, ZooKeeper, MySql]);
     tests.on_each(output::what_the_backend_cannot_do_is_reported).in_ci(&[File, Redis, Etcd, MySql]);
 }

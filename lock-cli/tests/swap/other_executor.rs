@@ -8,15 +8,15 @@ use futures_executor::block_on;
 use futures_util::future::join;
 use lock_config::LockConfig;
 use lock_core::{ErrorKind, Leader, LockClient, LossReason};
-use lock_matrix::{Deployment, Kind};
+use lock_matrix::{Deployment, Kind, Options};
 use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 const SHORT_WAIT: Duration = Duration::from_secs(1);
 
-pub(super) async fn the_async_api_needs_no_tokio_runtime(kind: Kind) {
-    let deployment = Deployment::start(kind).await;
+pub(super) async fn the_async_api_needs_no_tokio_runtime(kind: Kind, round_trip: Option<Duration>) {
+    let deployment = Deployment::start_with(kind, Options { round_trip, ..Options::default() }).await.unwrap();
     let url = deployment.url();
     let (finished, result) = oneshot::channel();
     // Unlike a thread of `spawn_blocking`, this one cannot reach the test's runtime.
