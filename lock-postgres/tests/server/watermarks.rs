@@ -4,7 +4,7 @@ use lock_core::{Backend, ErrorKind};
 use lock_lab::Data;
 use lock_postgres::PostgresBackend;
 
-use crate::support::{claim, open, split_schema, sql, start, try_lock, url};
+use crate::support::{claim, open, session, split_schema, sql, start, try_lock, url};
 
 pub(crate) async fn an_older_schema_gains_watermarks_on_first_use_or_from_an_administrator() {
     let server = start(&[]).await;
@@ -63,9 +63,16 @@ pub(crate) async fn batches_create_the_schema_and_survive_conflicts_and_a_crash(
         let raised = join_all(backends.iter().map(|backend| raise_all(backend, to))).await;
         assert_eq!(raised.concat(), [to; 200]);
     }
-    let (lower, read, _) =
-        tokio::join!(raise_all(&backends[0], 5), raise_all(&backends[0], 0), raise_all(&backends[0], 11));
-    assert!(lower.iter().chain(&read).all(|value| (10..=11).contains(value)), "{lower:?} {read:?}");
+
+    // An idle client sends a batch as soon as it has one call. So the reads go first, and wait for a table lock until
+    // all raises are queued behind them.
+    let blocker = session(&server, "BEGIN; LOCK TABLE fencelock.lock_watermarks").await;
+    let unblock = async { blocker.batch_execute("COMMIT").await.unwrap() };
+    let backend = &backends[0];
+    let (read, lower, higher, ()) =
+        tokio::join!(raise_all(backend, 0), raise_all(backend, 5), raise_all(backend, 11), unblock);
+    assert_eq!(read, [10; 50]);
+    assert_eq!([lower, higher].concat(), [11; 100]);
     // The raises to 11 have been the last commit.
     let transactions = sql(&server, "SELECT count(DISTINCT xmin::text) FROM fencelock.lock_watermarks").await;
     assert_eq!(transactions, "1");
