@@ -1,6 +1,8 @@
 //! A `lockctl run` that holds its lock until the test ends it.
 use std::process::Stdio;
+use std::time::Duration;
 
+use lock_core::Clock;
 use nix::unistd::gethostname;
 use serde_json::{Value, json};
 use tokio::process::Child;
@@ -26,7 +28,7 @@ impl Job {
         Self::start_with(locks, name, &["-s"]).await
     }
 
-    /// With `--permits`, the holder has the name of its slot's lock.
+    /// With `--permits`, returns once the semaphore's gate is released too. The holder has the name of its slot's lock.
     pub(crate) async fn start_with(locks: &Locks, name: &str, options: &[&str]) -> Self {
         let options = [options, &["--ttl", "20s", "--label", LABEL]].concat();
         let mut run = locks.run(name, &options, "echo $LOCK_OWNER $LOCK_TOKEN ${LOCK_SLOT:+/permit/$LOCK_SLOT}; cat");
@@ -35,7 +37,11 @@ impl Job {
         let mut words = line.split(' ');
         let owner = words.next().unwrap();
         let token = words.next().unwrap().parse().unwrap();
-        let name = name.to_owned() + words.next().unwrap_or_default();
+        let slot_suffix = words.next().unwrap_or_default();
+        if !slot_suffix.is_empty() {
+            wait_for_release_of_gate(locks, name, &child).await;
+        }
+        let name = name.to_owned() + slot_suffix;
         let holder = json!({
             "name": name, "owner": owner, "token": token, "label": LABEL,
             "host": gethostname().unwrap().to_str(), "pid": child.id(),
@@ -48,6 +54,21 @@ impl Job {
         drop(self.child.stdin.take());
         let done = finished(self.child).await;
         assert_eq!(done.status, Some(0), "{done:?}");
+    }
+}
+
+/// lockctl releases the gate of a semaphore in the background, while the command starts.
+async fn wait_for_release_of_gate(locks: &Locks, semaphore: &str, lockctl: &Child) {
+    let clock = Clock::system();
+    // Half the gate's TTL, so that an expiry does not count as a release.
+    let deadline = clock.now() + Duration::from_secs(3);
+    loop {
+        let is_overdue = clock.now() >= deadline;
+        let holder = locks.inspect(&format!("{semaphore}/gate")).await;
+        if holder["pid"] != lockctl.id().unwrap() {
+            return;
+        }
+        assert!(!is_overdue, "the gate was not released: {holder:#}");
     }
 }
 
