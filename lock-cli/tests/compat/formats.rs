@@ -33,7 +33,7 @@ fn formats(kind: Kind, version: Version) -> Formats {
             Kind::Redlock => Formats { only_read: &["fence-fraction"], written: &["064b90e"] },
             _ => Formats { only_read: &[], written: &["064b90e"] },
         },
-        Version::Released("98077d3" | "b632b36b") | Version::Current => match kind {
+        Version::Released("98077d3" | "b632b36b" | "b0597589") | Version::Current => match kind {
             Kind::File => Formats { only_read: &["37a5ff3"], written: &["064b90e", "shared", "waiter"] },
             Kind::Redis => Formats { only_read: &[], written: &["064b90e", "shared", "waiter", "semaphore"] },
             Kind::RedisCluster => Formats { only_read: &["intent"], written: &["98077d3"] },
@@ -41,8 +41,8 @@ fn formats(kind: Kind, version: Version) -> Formats {
             Kind::Etcd | Kind::ZooKeeper => Formats { only_read: &[], written: &["064b90e", "shared"] },
             Kind::Postgres => Formats { only_read: &[], written: &["schema-1", "shared", "waiter"] },
             Kind::MySql | Kind::Kubernetes | Kind::S3 => match version {
-                Version::Current => Formats { only_read: &["format-1"], written: &["queue"] },
-                Version::Released(_) => Formats { only_read: &["queue"], written: &["format-1"] },
+                Version::Released("b632b36b") => Formats { only_read: &["queue"], written: &["format-1"] },
+                _ => Formats { only_read: &["format-1"], written: &["queue"] },
             },
             _ => unreachable!("it has no released format"),
         },

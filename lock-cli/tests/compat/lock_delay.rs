@@ -1,4 +1,4 @@
-//! The stored marker of a Redis lock delay.
+//! What Redis stores for a lock delay: its marker, and the list of the clients' delays.
 use std::time::{Duration, UNIX_EPOCH};
 
 use lock_core::Clock;
@@ -19,6 +19,13 @@ struct Fixture {
 #[derive(Deserialize)]
 struct Marker {
     url_suffix: String,
+    key: String,
+    value: String,
+}
+
+#[derive(Deserialize)]
+struct List {
+    delays: Vec<String>,
     key: String,
     value: String,
 }
@@ -60,4 +67,17 @@ pub(crate) async fn the_marker_is_written_and_read(version: Version) {
             assert_eq!(server.get(&key), Ok(ended));
         }
     }
+}
+
+/// Clients with different delays store exactly the list of the fixture, and doctor reports the difference.
+pub(crate) async fn the_list_is_written_and_read(version: Version) {
+    let List { delays, key, value } = toml::from_str(&read_fixture(Kind::Redis, "delay-values")).unwrap();
+    let deployment = Deployment::start(Kind::Redis).await;
+    let with_delay = |delay| Locks::at(format!("{}?lock_delay={delay}", deployment.url())).by(version.binary());
+    for delay in &delays {
+        assert_failed(&done(&mut with_delay(delay).run("a", &["-n"], "true")).await, 69, "delay");
+    }
+    assert_eq!(redis(deployment.addresses()[0]).get(&key), Ok(value));
+    let report = done(&mut with_delay(&delays[0]).lockctl(&["doctor"])).await.stdout;
+    assert!(report.contains(&delays[1]), "{report}");
 }

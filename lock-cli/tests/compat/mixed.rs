@@ -22,7 +22,7 @@ pub(crate) async fn hand_over(kind: Kind, release: Version) {
     hand_over_between(&old, &new).await;
 }
 
-/// A release rejects the field `namespace`, and reaches a lock in one by its stored name.
+/// A release without namespaces rejects the field `namespace`, and reaches a lock in one by its stored name.
 pub(crate) async fn share_a_namespace(kind: Kind, release: Version) {
     let (deployment, old, new) = start(kind, release).await;
     let file = new.path("locks.json");

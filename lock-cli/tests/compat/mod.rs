@@ -10,6 +10,7 @@ mod lock_delay;
 mod migration;
 mod mixed;
 mod mysql_store;
+mod names;
 mod postgres_store;
 mod primitives;
 mod s3_store;
@@ -36,6 +37,8 @@ pub(crate) fn register(tests: &mut Tests) {
         interface_064b90e::exit_statuses(Current),
         interface_064b90e::json_fields(Current),
         interface::is_kept("b632b36b", Current),
+        interface::is_kept("b0597589", Current),
+        lock_delay::the_list_is_written_and_read(Current),
         lock_delay::the_marker_is_written_and_read(Current),
         migration::records_are_read(Current),
         migration::records_are_written(Current),
@@ -46,11 +49,16 @@ pub(crate) fn register(tests: &mut Tests) {
         interface_064b90e::json_fields(Released("064b90e")),
         interface::is_kept("98077d3", Released("98077d3")),
         interface::is_kept("b632b36b", Released("b632b36b")),
+        interface::is_kept("b0597589", Released("b0597589")),
+        lock_delay::the_list_is_written_and_read(Released("b0597589")),
         lock_delay::the_marker_is_written_and_read(Released("b632b36b")),
+        lock_delay::the_marker_is_written_and_read(Released("b0597589")),
         migration::records_are_read(Released("98077d3")),
         migration::records_are_read(Released("b632b36b")),
+        migration::records_are_read(Released("b0597589")),
         migration::records_are_written(Released("98077d3")),
         migration::records_are_written(Released("b632b36b")),
+        migration::records_are_written(Released("b0597589")),
         shared::a_dead_reader_blocks(File, Released("064b90e")),
     ];
     tests.add(Some(REDIS), on_redis);
@@ -66,10 +74,16 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_each_with(formats::are_written, Current).only(IN_B632B36B).in_ci(IN_98077D3).in_group(Extra::RELEASES);
     // On the other backends a watermark is a record, which the fixtures of their crates have.
     tests.on_each_with(watermarks::are_stored_apart_from_locks, Current).only(IN_98077D3).in_ci(IN_98077D3);
+    tests
+        .on_each_with(names::are_written_and_read, Current)
+        .only(IN_B632B36B)
+        .in_ci(&[Redis])
+        .in_group(Extra::RELEASES);
 
     register_release(tests, "064b90e", IN_064B90E);
     register_release(tests, "98077d3", IN_98077D3);
     register_release(tests, "b632b36b", IN_B632B36B);
+    register_release(tests, "b0597589", IN_B632B36B);
 }
 
 fn register_release(tests: &mut Tests, commit: &'static str, kinds: &[Kind]) {
@@ -77,7 +91,6 @@ fn register_release(tests: &mut Tests, commit: &'static str, kinds: &[Kind]) {
     tests.on_each_with(formats::are_read, release).only(kinds).in_group(Extra::RELEASES);
     tests.on_each_with(formats::are_written, release).only(kinds).in_group(Extra::RELEASES);
     tests.on_each_with(mixed::hand_over, release).only(kinds).in_group(Extra::RELEASES);
-    tests.on_each_with(mixed::share_a_namespace, release).only(kinds).in_group(Extra::RELEASES);
     tests.on_each_with(mixed::contend, release).only(kinds).in_group(Extra::RELEASES);
     tests.on_each_with(mixed::list_and_inspect, release).only(kinds).in_group(Extra::RELEASES);
     tests.on_each_with(mixed::force_release, release).only(kinds).in_group(Extra::RELEASES);
@@ -89,6 +102,11 @@ fn register_release(tests: &mut Tests, commit: &'static str, kinds: &[Kind]) {
         .only(kinds)
         .except(&[MySql, Kubernetes, S3], "a watermark is a record")
         .in_group(Extra::RELEASES);
+    if ["064b90e", "98077d3", "b632b36b"].contains(&commit) {
+        tests.on_each_with(mixed::share_a_namespace, release).only(kinds).in_group(Extra::RELEASES);
+    } else {
+        tests.on_each_with(names::are_written_and_read, release).only(kinds).in_group(Extra::RELEASES);
+    }
     if commit == "064b90e" {
         tests.on_each_with(shared::are_force_released_by, release).only(kinds).in_group(Extra::RELEASES);
         return;

@@ -39,6 +39,7 @@ pub(crate) fn register(tests: &mut Tests) {
         environment::only_inherited_requirements_are_dropped(Released("064b90e")),
         environment::only_inherited_requirements_are_dropped(Released("98077d3")),
         environment::only_inherited_requirements_are_dropped(Released("b632b36b")),
+        environment::only_inherited_requirements_are_dropped(Released("b0597589")),
     ];
     tests.add(None, local);
     tests.add(None, Extra::SLOW.tests(tests![files::oversized_input_is_refused_with_a_short_message]));
