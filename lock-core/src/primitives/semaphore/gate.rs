@@ -57,19 +57,42 @@ pub(super) fn lock(slots: &Slots) -> Lock {
     gate
 }
 
-/// The slots that the gate's holder does not try, and that a waiter with a higher limit may therefore acquire.
-pub(super) enum Untried {
-    /// All slots from this one on. The value is the holder's limit.
-    From(usize),
-    /// A slot that has stayed free, although the holder would have found it by now.
-    Slot(usize),
+/// Waits until the gate's holder is known to have a lower limit than `slots`, and returns the first slot that the holder
+/// may not try.
+///
+/// A holder that states no limit counts as having a single slot, once it has left another one free for `SWEEP_TIME`.
+pub(super) async fn first_untried(slots: &Slots) -> usize {
+    loop {
+        let (holder, slot) = match read_until_lower_limit(slots).await {
+            Reading::Limit(limit) => return limit,
+            Reading::FreeSlot { holder, slot } => (holder, slot),
+        };
+        // The client's other tasks read the gate meanwhile, so that these waits do not add up.
+        sleep(slots, SWEEP_TIME).await;
+        let Ok(Some(current)) = lock(slots).inspect().await else { continue };
+        if limit_of(&current).is_some() {
+            continue;
+        }
+        // The gate may have changed hands, and other waiters may have acquired `slot`.
+        let sample = (slots.first + 1..=slot).rev().take(SAMPLE);
+        if current.owner == holder || free_slot(slots, sample).await.is_some() {
+            return slots.first + 1;
+        }
+    }
 }
 
-/// Waits until the gate's holder is known to have a lower limit than `slots`, and returns the slots that the holder
-/// does not try.
-pub(super) async fn untried(slots: &Slots) -> Untried {
+/// A sign that the gate's holder has a lower limit.
+enum Reading {
+    Limit(usize),
+    /// The holder, which has this owner ID, states no limit, and `slot` is free.
+    FreeSlot {
+        holder: String,
+        slot: usize,
+    },
+}
+
+async fn read_until_lower_limit(slots: &Slots) -> Reading {
     let context = slots.template.client.context();
-    let sleep = |delay| context.clock.sleep_until(context.clock.now() + delay);
     // `readers` is never acquired: it only names a queue within the client. Only the task at the front of that queue
     // reads the gate, so that the load on the service does not grow with the number of waiting tasks.
     let readers = slots.template.renamed(format!("{}/gate/r{}", slots.template.name(), slots.count));
@@ -79,30 +102,27 @@ pub(super) async fn untried(slots: &Slots) -> Untried {
     // The slots to sample, highest first. Each sample continues where the previous one stopped.
     let mut candidates = (slots.first + 1..slots.count).rev().cycle();
     let mut delay = FIRST_READ;
-    let mut found_free = None;
     loop {
-        sleep(delay).await;
+        sleep(slots, delay).await;
         delay = jitter(READ_INTERVAL, fastrand::f32());
-        let was_free = found_free.take();
         // Ignore an error here: the concurrent wait for the gate reports an outage.
         let Ok(Some(holder)) = gate.inspect().await else { continue };
         match limit_of(&holder) {
-            Some(limit) if (slots.first + 1..slots.count).contains(&limit) => return Untried::From(limit),
+            Some(limit) if (slots.first + 1..slots.count).contains(&limit) => return Reading::Limit(limit),
             Some(_) => {}
-            // The holder states no limit, so check whether a free slot stays unused. The gate may change hands
-            // meanwhile.
             None => {
-                if let Some(slot) = was_free {
-                    return Untried::Slot(slot);
-                }
                 let sample = candidates.by_ref().take(SAMPLE.min(slots.count - slots.first - 1));
-                found_free = free_slot(slots, sample).await;
-                if found_free.is_some() {
-                    delay = SWEEP_TIME;
+                if let Some(slot) = free_slot(slots, sample).await {
+                    return Reading::FreeSlot { holder: holder.owner, slot };
                 }
             }
         }
     }
+}
+
+async fn sleep(slots: &Slots, time: Duration) {
+    let clock = &slots.template.client.context().clock;
+    clock.sleep_until(clock.now() + time).await;
 }
 
 /// Parses the limit from a label with `[N permits]`, which may follow the marker of a migration. Returns `None` if the

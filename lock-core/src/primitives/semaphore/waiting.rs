@@ -13,7 +13,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::sync::Notify;
 
-use super::gate::{self, Untried};
+use super::gate;
 use super::permit::Permit;
 use super::slot_locks::Slots;
 use crate::base::{Backoff, HINT_BACKOFF, jitter};
@@ -79,14 +79,11 @@ pub(super) async fn wait(slots: &Slots, deadline: BootTime) -> Result<Permit> {
 fn wait_for_untried_slot(slots: &Slots) -> BoxFuture<'_, Permit> {
     let wait = async move {
         loop {
-            let tried = match gate::untried(slots).await {
-                Untried::From(first) => wait_from(slots, first).await.map(Some),
-                Untried::Slot(slot) => slots.try_slot(slot).await,
-            };
-            match tried {
-                Ok(Some(permit)) => return permit,
+            let first = gate::first_untried(slots).await;
+            match wait_from(slots, first).await {
+                Ok(permit) => return permit,
                 Err(error) if !error.kind().is_transient() => pending().await,
-                _ => {}
+                Err(_) => {}
             }
         }
     };

@@ -2,6 +2,7 @@
 use std::future::pending;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use lock_core::unstable::FirstAttempt;
 use lock_core::{ErrorKind, LossReason, Op, Permit, Semaphore, TestLocks};
@@ -282,6 +283,41 @@ async fn waiters_with_a_limit_of_one_are_passed_although_the_gate_changes_hands(
     }
     let permit = locks.client().semaphore("gpu", 2).wait(SECOND * 3).await.unwrap();
     assert_eq!(permit.slot(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiters_pass_one_with_a_limit_of_one_together() {
+    for (permits, client_count) in [(8, 1), (8, 7), (64, 63)] {
+        for gate_changes_hands in [false, true] {
+            let locks = TestLocks::new();
+            let _held = fill(&locks, 1).await;
+            let waits = if gate_changes_hands { 1..30 } else { 30..31 };
+            for seconds in waits {
+                tokio::spawn(locks.client().semaphore("gpu", 1).try_acquire_for(SECOND * seconds));
+                settle().await;
+            }
+            let clients = Vec::from_iter((0..client_count).map(|_| locks.client()));
+            let waiters = clients.iter().cycle().take(permits - 1);
+            let acquired = join_all(waiters.map(|client| client.semaphore("gpu", permits).wait(SECOND * 4).acquire()));
+            let served = acquired.await.iter().flatten().count();
+            assert_eq!(served, permits - 1, "{client_count} clients, gate_changes_hands: {gate_changes_hands}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiters_that_have_passed_a_limit_of_one_take_turns_without_a_delay() {
+    let locks = TestLocks::new();
+    let _held = fill(&locks, 1).await;
+    tokio::spawn(locks.client().semaphore("gpu", 1).acquire());
+    settle().await;
+    let semaphore = locks.client().semaphore("gpu", 2).wait(SECOND * 13);
+    let mut running = Vec::new();
+    for _ in 0..10 {
+        running.push(tokio::spawn(semaphore.run(|_, lease| sleep(SECOND).map(move |()| lease.token()))));
+        settle().await;
+    }
+    assert!(join_all(running).await.into_iter().map(|token| token.unwrap().unwrap()).is_sorted());
 }
 
 #[tokio::test(start_paused = true)]
