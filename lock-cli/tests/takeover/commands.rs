@@ -105,6 +105,17 @@ pub(super) async fn a_migration_keeps_an_open_mark(kind: Kind) {
     assert_eq!(shell.run("lockctl run -n --config both.json job true", "").await, (0, String::new()));
 }
 
+pub(super) async fn a_migration_finds_an_open_mark_below_a_closed_one(kind: Kind) {
+    let (old, new) = tokio::join!(Deployment::start(Kind::Redis), Deployment::start(kind));
+    assert_eq!(done(&mut Locks::at(new.url()).run("job", &DELAY, "true")).await.status, Some(0));
+    let (holder, _) = Locks::at(old.url()).holder("job", &DELAY).await;
+    send(Signal::KILL, pid(&holder));
+    let shell = Shell::new();
+    shell.write("both.json", json!({ "url": old.url(), "migrate_to": new.url(), "takeover_delay": "3s" }).to_string());
+    shell.expect("lockctl run --config both.json job true", "", 0, "did not release it").await;
+    shell.expect("lockctl inspect --config both.json job | grep -c 'did not release'", "", 1, "0").await;
+}
+
 pub(super) async fn a_force_release_warns_only_of_a_holder_without_the_delay(kind: Kind) {
     let service = Deployment::start(kind).await;
     let locks = Locks::at(service.url());

@@ -27,6 +27,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(None, tests![commands::the_delay_reaches_nested_runs_and_other_urls, commands::mistakes_are_explained]);
     tests.add(Some(REDIS), tests![commands::doctor_needs_the_permission_for_marks]);
     tests.on_each(commands::a_migration_keeps_an_open_mark).only(&[Etcd]);
+    tests.on_each(commands::a_migration_finds_an_open_mark_below_a_closed_one).on_servers().in_ci(&[Redis]);
 }
 
 async fn connect(config: Value) -> LockClient {

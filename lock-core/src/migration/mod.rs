@@ -22,6 +22,7 @@ mod preflight;
 mod record;
 mod services;
 mod switch;
+mod watermarks;
 
 pub use self::history::{check_history, discard};
 pub use self::offset::offset_between;

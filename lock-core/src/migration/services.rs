@@ -8,6 +8,7 @@ use super::pair::{Pair, Side};
 use super::record::{Id, Record};
 use crate::base::lock;
 use crate::keeper::HighestTokens;
+use crate::takeover::mark::{self, Mark};
 use crate::{Backend, Error, ErrorKind, LockName, Result};
 
 #[derive(Debug)]
@@ -92,10 +93,16 @@ impl Services {
 
     /// Raises the watermark on both services, and returns its value. If one copy is behind, it is repaired first, so
     /// that a returned value survives the loss of either copy.
+    ///
+    /// A takeover mark is not repaired, since a holder that uses only one service opens and closes only that copy. A
+    /// repair could hide its open mark under a closed one, or copy it to a service on which it is never closed.
     pub(super) async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {
         let (old, new) = join(self.old.raise_watermark(name, to), self.new.raise_watermark(name, to)).await;
         let old = old.map_err(Error::with_possible_effect)?;
         let new = new.map_err(Error::with_possible_effect)?;
+        if mark::is_mark(name) {
+            return Ok(Mark(old).merged(Mark(new)).0);
+        }
         if old != new {
             let behind = if old < new { &self.old } else { &self.new };
             behind.raise_watermark(name, old.max(new)).await?;

@@ -3,7 +3,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join;
-use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::backend::MigrationBackend;
 use super::clients::Clients;
@@ -15,14 +14,12 @@ use super::pair::{Pair, Side};
 use super::preflight::same_service;
 use super::record::{Id, NO_SWITCH, Phase, Record};
 use super::services::Services;
-use crate::backend::is_in_namespace;
+use super::watermarks;
 use crate::{Error, ErrorKind, Finding, LockClientBuilder, LockGuard, LockName, Result};
 
 /// The lock that serializes switches, and whose grants show each service's current token.
 const SWITCH_LOCK: &str = "lockctl/migration";
 const SWITCH_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
-
-const CONCURRENT_COPIES: usize = 32;
 
 /// The result of [`Migration::status`].
 #[derive(Clone, Debug)]
@@ -173,7 +170,7 @@ impl Migration {
         }
         let from = if is_back { Side::New } else { Side::Old };
         let to = from.other();
-        let names = if skips_copy { Vec::new() } else { self.copy_watermarks(from, to).await? };
+        let names = if skips_copy { Vec::new() } else { watermarks::copy(&self.clients, from).await? };
         if record.active() == from {
             let mut offset = offset_between(record.token(guards[from].token())?, guards[to].token())?;
             // A later migration from this service will have this offset in the name of its record. Skip the offsets
@@ -234,24 +231,6 @@ impl Migration {
         }
         let new = new_lock.acquire().await.map_err(|error| explain(Side::New, error))?;
         Ok(Pair { old, new })
-    }
-
-    /// Copies the watermarks from one service to the other, and returns their names.
-    async fn copy_watermarks(&self, from: Side, to: Side) -> Result<Vec<LockName>> {
-        let mut names = self.clients[from].list_watermarks().await.map_err(|error| error.in_context(from.role()))?;
-        // Each namespace has its own migration.
-        names.retain(|name| !is_in_namespace(name));
-        let raise = async |side: Side, name: &LockName, value| {
-            let raised = self.clients[side].raise_watermark(name, value).await;
-            let role = side.role();
-            raised.map_err(|error| error.in_context(format_args!("cannot copy the watermark {name:?}: {role}")))
-        };
-        let copies = stream::iter(&names).map(async |name| {
-            let value = raise(from, name, 0).await?;
-            raise(to, name, value).await.map(drop)
-        });
-        copies.buffer_unordered(CONCURRENT_COPIES).try_collect::<()>().await?;
-        Ok(names)
     }
 
     /// Raises the record to `to` on both services, and returns the two copies. Raising it to 0 only reads it.

@@ -17,6 +17,10 @@ pub(crate) fn name_for(lock: &LockName) -> Result<LockName> {
     LockName::new([PREFIX, lock.as_str()].concat())
 }
 
+pub(crate) fn is_mark(watermark: &LockName) -> bool {
+    watermark.as_str().starts_with(PREFIX)
+}
+
 /// The value of a lock's watermark. A missing watermark reads as 0, which is a closed mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Mark(pub(crate) u64);
@@ -51,6 +55,17 @@ impl Mark {
     /// Returns the mark that replaces this open mark when its holder releases the lock.
     pub(crate) fn closed(self) -> Self {
         Self::new(self.sequence() + 1, self.delay())
+    }
+
+    /// Combines the marks that two services store for one lock, whose sequence numbers need not be related. The result
+    /// is open if either mark is, with the longest delay of the open ones. Its sequence number is not below theirs.
+    pub(crate) fn merged(self, other: Self) -> Self {
+        let highest = Self(self.0.max(other.0));
+        let open_delays = [self, other].into_iter().filter(|mark| mark.is_open()).map(Self::delay);
+        match open_delays.max() {
+            Some(delay) => Self::new(highest.sequence() | 1, delay),
+            None => highest,
+        }
     }
 }
 

@@ -8,32 +8,32 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::scripted::Scripted;
 
-const SECOND: Duration = Duration::from_secs(1);
-const DELAY: Duration = Duration::from_secs(10);
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const DELAY: Duration = Duration::from_secs(10);
 
 fn client_with(service: &TestLocks, delay: Duration) -> LockClient {
     let builder = LockClient::builder(service.clone()).clock(service.clock().clone()).on_runtime(Handle::current());
     builder.takeover_delay(delay).unwrap().build()
 }
 
-fn client(service: &TestLocks) -> LockClient {
+pub(crate) fn client(service: &TestLocks) -> LockClient {
     client_with(service, DELAY)
 }
 
 /// Leaves the lock free and its mark open.
-async fn abandon(service: &TestLocks, name: &str) {
+pub(crate) async fn abandon(service: &TestLocks, name: &str) {
     let guard = client(service).lock(name).await.unwrap();
     service.evict(name).await;
     guard.lost().await;
 }
 
 /// Returns the takeover mark in its stored encoding.
-async fn read_mark(service: &TestLocks, name: &str) -> u64 {
+pub(crate) async fn read_mark(service: &TestLocks, name: &str) -> u64 {
     service.raise_watermark(&format!("@takeover:{name}").parse().unwrap(), 0).await.unwrap()
 }
 
 /// Asserts that `acquire` succeeds after this many whole seconds.
-async fn assert_takes<T>(seconds: u64, acquire: impl Future<Output = Result<T>>) -> T {
+pub(crate) async fn assert_takes<T>(seconds: u64, acquire: impl Future<Output = Result<T>>) -> T {
     let started = Instant::now();
     let acquired = acquire.await.unwrap();
     assert_eq!(started.elapsed().as_secs(), seconds);

@@ -5,3 +5,4 @@ mod holders;
 mod mistakes;
 mod services;
 mod switching;
+mod takeovers;
