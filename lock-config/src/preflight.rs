@@ -3,9 +3,10 @@ use std::time::Duration;
 
 use lock_core::internal::{URL_LIMIT, truncate};
 use lock_core::unstable::check_with_retries;
-use lock_core::{Error, Finding, Level, LockClient, Result};
+use lock_core::{Capabilities, Error, Finding, Level, LockClient, Result};
 
 use crate::LockConfig;
+use crate::requirement::{Exclusion, Requirement, clock_conditions};
 
 /// Runs the checks of [`Schemes::connect`](crate::Schemes::connect) on a client that was built from `config`. Logs and
 /// returns the warnings.
@@ -45,6 +46,22 @@ pub fn check_requirements(config: &LockConfig, findings: &[Finding]) -> Vec<Find
         unmet.extend(findings.iter().filter_map(|finding| requirement.check(finding)));
     }
     unmet
+}
+
+/// Returns a note for each condition on the servers' clocks that the guarantees of `config` depend on. No check can
+/// verify them. `client` has the capabilities of a client that was built from `config`.
+pub fn clock_notes(config: &LockConfig, client: &Capabilities) -> Vec<Finding> {
+    let Ok(fields) = config.fields() else { return Vec::new() };
+    let mut expected = fields.require.clone();
+    if client.has_lock_delay && client.takeover_delay().is_some() {
+        // Even without a requirement, the two delays together suggest that no combination of their faults matters.
+        expected.push(Requirement::Exclusion(Exclusion::DataLoss));
+    }
+    let note = |condition| {
+        let found = format!("mutual exclusion assumes that {condition}");
+        Finding::note("assumption", found, "otherwise a lock can have two concurrent holders")
+    };
+    clock_conditions(&expected, client).into_iter().map(note).collect()
 }
 
 fn log_warning(url: &str, finding: &Finding) {

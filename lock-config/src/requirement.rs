@@ -1,4 +1,5 @@
 //! The entries of the field `require`, and whether a backend and its server meet them.
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -97,6 +98,18 @@ impl Requirement {
         }
     }
 
+    /// Returns the condition on the servers' clocks under which `backend` meets the requirement, if there is one.
+    fn clock_condition(self, backend: &Capabilities) -> Option<&'static str> {
+        match self {
+            // A takeover delay does not lift this condition, since its marks are lost together with the locks.
+            Self::Exclusion(Exclusion::Restart | Exclusion::DataLoss) if backend.has_lock_delay => {
+                Some("no server's clock is set forward during a lock delay")
+            }
+            Self::Exclusion(Exclusion::Failover) if !backend.is_clock_jump_safe => Some("the servers' clocks agree"),
+            _ => None,
+        }
+    }
+
     /// Explains why a `backend` of this `scheme` does not meet the requirement.
     pub(crate) fn shortfall(self, scheme: &str, backend: &Capabilities) -> String {
         let provides =
@@ -138,6 +151,11 @@ impl Requirement {
         }
         None
     }
+}
+
+/// Returns the distinct conditions on the servers' clocks under which `backend` meets `requirements`.
+pub(crate) fn clock_conditions(requirements: &[Requirement], backend: &Capabilities) -> BTreeSet<&'static str> {
+    requirements.iter().filter_map(|requirement| requirement.clock_condition(backend)).collect()
 }
 
 /// Returns whether the `declared` guarantee implies the `needed` one. The caller handles the case in which the two are

@@ -4,7 +4,7 @@ use std::time::Duration;
 use lock_core::{LockClientBuilder, Weakness};
 
 use crate::Scheme;
-use crate::requirement::Requirement;
+use crate::requirement::{Requirement, clock_conditions};
 
 /// An arbitrary takeover delay. Its length has no effect on which requirements a setup meets.
 const ANY_DELAY: Duration = Duration::from_secs(30);
@@ -49,19 +49,22 @@ pub(crate) fn meeting(scheme: &Scheme, requirements: &[Requirement]) -> Vec<Setu
     let mut candidates = vec![(scheme.name(), scheme.example())];
     candidates.extend(scheme.catalog.variants.iter().copied());
     for (name, url) in candidates {
-        let Ok(client) = scheme.builder_at(url) else { continue };
+        let Ok(mut client) = scheme.builder_at(url) else { continue };
         let needs_takeover_delay = !meets_all(&client);
         if needs_takeover_delay {
             let Ok(delayed) = client.takeover_delay(ANY_DELAY) else { continue };
             if !meets_all(&delayed) {
                 continue;
             }
+            client = delayed;
         }
+        let mut conditions = conditions.clone();
+        conditions.extend(clock_conditions(requirements, &client.capabilities()));
         setups.push(Setup {
             scheme: scheme.name().to_owned(),
             name: if needs_takeover_delay { format!("{name} + takeover_delay") } else { name.to_owned() },
             url: url.to_owned(),
-            conditions: conditions.clone(),
+            conditions,
             needs_takeover_delay,
         });
     }

@@ -8,7 +8,7 @@ use lock_core::unstable::migration::{self, Migration};
 use lock_core::{Capabilities, Error, ErrorKind, Finding, LockClient, LockName, LockUrl, Result};
 
 pub use crate::fields::field_names;
-pub use crate::preflight::{check, check_requirements};
+pub use crate::preflight::{check, check_requirements, clock_notes};
 use crate::registry::MigrationServices;
 use crate::requirement::{Exclusion, Requirement};
 pub use crate::setup::Setup;

@@ -41,7 +41,7 @@ pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Statu
         findings.extend(check_watermarks(&locks).await);
         findings.extend(service.check_history(schemes, &locks).await?);
     }
-    findings.extend(service.check_requirements(&findings));
+    findings.extend(service.check_requirements(&locks, &findings));
     findings.extend(platform::diagnose().await);
     let address = service.address()?;
     if args.json {

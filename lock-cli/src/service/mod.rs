@@ -118,9 +118,10 @@ impl Service {
     }
 
     /// Returns a finding for each requirement in the configuration that the preflight's `findings` contradict or put in
-    /// doubt.
-    pub(crate) fn check_requirements(&self, findings: &[Finding]) -> Vec<Finding> {
-        unstable::check_requirements(&self.config, findings)
+    /// doubt, and a note for each condition on clocks that the guarantees of `locks` depend on.
+    pub(crate) fn check_requirements(&self, locks: &LockClient, findings: &[Finding]) -> Vec<Finding> {
+        let unmet = unstable::check_requirements(&self.config, findings);
+        [unmet, unstable::clock_notes(&self.config, locks.capabilities())].concat()
     }
 
     /// Returns a client without running the preflight checks. The checks may need more permissions than inspecting a

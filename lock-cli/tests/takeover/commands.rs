@@ -116,6 +116,46 @@ pub(super) async fn a_migration_finds_an_open_mark_below_a_closed_one(kind: Kind
     shell.expect("lockctl inspect --config both.json job | grep -c 'did not release'", "", 1, "0").await;
 }
 
+/// Redis has no monotonic clock, so a clock step ends a lock delay early, while the marks are lost with the locks.
+pub(super) async fn the_conditions_on_clocks_are_stated() {
+    const LOCK_DELAY: &str = "no server's clock is set forward during a lock delay";
+    const FAILOVER: &str = "the servers' clocks agree";
+    let service = Deployment::start(Kind::Redis).await;
+    let locks = Locks::new();
+    for (require, setup, expected) in [
+        ("exclusion:restart,exclusion:clock-jump", "redis with lock_delay + takeover_delay", Some(LOCK_DELAY)),
+        ("exclusion:data-loss,exclusion:clock-jump", "redis with lock_delay + takeover_delay", Some(LOCK_DELAY)),
+        ("exclusion:restart,exclusion:data-loss", "redis with lock_delay", Some(LOCK_DELAY)),
+        ("exclusion:restart,exclusion:clock-jump", "postgres + takeover_delay", None),
+        ("exclusion:failover", "redis with Sentinel and replicas", Some(FAILOVER)),
+        ("exclusion:failover", "postgres", Some(FAILOVER)),
+        ("exclusion:failover", "kubernetes", Some(FAILOVER)),
+        ("exclusion:failover", "etcd", None),
+        ("exclusion:failover,exclusion:clock-jump", "postgres + takeover_delay", None),
+    ] {
+        let setups = locks.json(&["backends", "--json", "--require", require]).await;
+        let listed = setups.as_array().unwrap().iter().find(|it| it["setup"] == setup).unwrap();
+        let conditions = listed["conditions"].as_array().unwrap().iter().map(|it| it.as_str().unwrap());
+        let on_clocks = Vec::from_iter(conditions.filter(|condition| condition.contains("clock")));
+        assert_eq!(on_clocks, Vec::from_iter(expected), "{require}: {setup}");
+    }
+
+    let shell = Shell::new();
+    let delayed = service.url_with("lock_delay=1s");
+    for (config, expected) in [
+        (
+            json!({ "url": delayed, "takeover_delay": 1, "require": "exclusion:restart,exclusion:clock-jump" }),
+            LOCK_DELAY,
+        ),
+        (json!({ "url": delayed, "takeover_delay": 1 }), LOCK_DELAY),
+        (json!({ "url": service.url_with("replicas=1"), "require": "exclusion:failover" }), FAILOVER),
+    ] {
+        shell.write("c.json", config.to_string());
+        let (_, report) = shell.run("lockctl doctor --config c.json", "").await;
+        assert!(report.lines().any(|line| line.starts_with("note") && line.contains(expected)), "{report}");
+    }
+}
+
 pub(super) async fn a_force_release_warns_only_of_a_holder_without_the_delay(kind: Kind) {
     let service = Deployment::start(kind).await;
     let locks = Locks::at(service.url());

@@ -25,7 +25,10 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_servers(load::many_distant_locks_are_handed_over_and_taken_over);
     tests.on_each(commands::every_kind_of_job_runs_after_a_crash).and_cluster().in_ci(&[File]);
     tests.add(None, tests![commands::the_delay_reaches_nested_runs_and_other_urls, commands::mistakes_are_explained]);
-    tests.add(Some(REDIS), tests![commands::doctor_needs_the_permission_for_marks]);
+    tests.add(
+        Some(REDIS),
+        tests![commands::doctor_needs_the_permission_for_marks, commands::the_conditions_on_clocks_are_stated],
+    );
     tests.on_each(commands::a_migration_keeps_an_open_mark).only(&[Etcd]);
     tests.on_each(commands::a_migration_finds_an_open_mark_below_a_closed_one).on_servers().in_ci(&[Redis]);
 }
