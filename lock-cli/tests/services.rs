@@ -27,6 +27,9 @@ fn main() -> ExitCode {
     if let Ok(config) = env::var(worker::CONFIG) {
         return worker::work(&config);
     }
+    if let Ok(task) = env::var(takeover::leaving::TASK) {
+        return takeover::leaving::leave(&task);
+    }
     if env::var_os(support::BE_LOCKCTL).is_some() {
         return lock_cli::main_with(backends::schemes().with_scheme(network_faults::bypassing_scheme()));
     }

@@ -1,6 +1,7 @@
 //! The takeover delay on real services.
 mod commands;
 mod faults;
+pub(crate) mod leaving;
 mod load;
 
 use lock_config::LockConfig;
@@ -11,6 +12,7 @@ use lock_matrix::Tests;
 use serde_json::Value;
 
 use self::faults::Fault;
+use self::leaving::Ending;
 
 pub(crate) fn register(tests: &mut Tests) {
     let test = faults::two_holders_without_the_delay_and_one_with_it;
@@ -31,6 +33,11 @@ pub(crate) fn register(tests: &mut Tests) {
     );
     tests.on_each(commands::a_migration_keeps_an_open_mark).only(&[Etcd]);
     tests.on_each(commands::a_migration_finds_an_open_mark_below_a_closed_one).on_servers().in_ci(&[Redis]);
+    tests.on_each_with(leaving::no_step_leaves_a_lock_or_an_open_mark, Ending::Return).in_ci(&[Redis]);
+    tests.on_each_with(leaving::no_step_leaves_a_lock_or_an_open_mark, Ending::Close).in_ci(&[Etcd]);
+    tests.on_each(leaving::an_exit_during_the_delay_releases_the_lock).in_ci(&[Redis]);
+    tests.on_servers(leaving::a_return_while_the_mark_is_opened_closes_it).in_ci(&[Redis]);
+    tests.on_servers(leaving::a_signal_while_the_mark_is_opened_closes_it).in_ci(&[Redis]);
 }
 
 async fn connect(config: Value) -> LockClient {

@@ -287,6 +287,14 @@ impl LockClient {
         Some(what)
     }
 
+    /// Does what the exit of the process does for a client on its own thread, without the time limit. The simulation
+    /// uses this.
+    #[cfg(feature = "test-util")]
+    #[doc(hidden)]
+    pub fn prepare_exit(&self) -> impl Future<Output = ()> + Send + use<> {
+        crate::keeper::flush(Arc::clone(self.context()))
+    }
+
     pub(crate) fn context(&self) -> &Arc<ClientContext> {
         &self.inner.background.context
     }
@@ -302,7 +310,19 @@ impl LockClient {
     where
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        self.context().check_open()?;
+        self.call_backend_while(ClientContext::check_open, call).await
+    }
+
+    /// Like [`call_backend`](Self::call_backend), but `check` decides whether the call may start and continue.
+    async fn call_backend_while<T: Send + 'static, F>(
+        &self,
+        check: fn(&ClientContext) -> Result<()>,
+        call: impl FnOnce(Arc<dyn Backend>) -> F,
+    ) -> Result<T>
+    where
+        F: Future<Output = Result<T>> + Send + 'static,
+    {
+        check(self.context())?;
         let (reply, response) = oneshot::channel();
         let call = call(Arc::clone(&self.context().service.backend));
         let client = self.clone();
@@ -314,8 +334,8 @@ impl LockClient {
                 tokio::select! {
                     biased;
                     result = context.service.admin_call(&mut call) => break result,
-                    // Progress restarts the timeout, unless the client is closed or the caller has gone.
-                    () = progress.reported.notified() => match context.check_open() {
+                    // Progress restarts the timeout, unless the check fails or the caller has gone.
+                    () = progress.reported.notified() => match check(context) {
                         Err(error) => break Err(error),
                         Ok(()) if reply.is_closed() => return,
                         Ok(()) => {}

@@ -1,6 +1,7 @@
 //! Runs the [takeover protocol](crate::takeover) on locks that have been granted, before their caller gets them.
 use std::slice;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
@@ -10,7 +11,7 @@ use super::{Attempts, gone};
 use crate::base::{Backoff, jitter};
 use crate::takeover::mark::{self, Mark};
 use crate::takeover::successor::{Requests, Successor};
-use crate::{BootTime, Error, ErrorKind, Lease, Lock, LockGuard, Result};
+use crate::{BootTime, Error, ErrorKind, Lease, Lock, LockClient, LockGuard, Result};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 
@@ -40,70 +41,117 @@ pub(crate) async fn with_takeover<F: Future<Output = Result<Option<LockGuard>>>>
 /// If a grant is lost meanwhile, the error is `Lost` while the caller still has time to start again, and `Unavailable`
 /// after the caller's deadline.
 ///
-/// If the future is dropped, the takeover is completed in the background, and the locks are then released. Otherwise
-/// callers that always give up early would never wait out the delay for an open mark (a mark that shows that the
-/// previous holder did not release the lock).
+/// The takeover runs in a task that outlives this future, and that `close` and the exit of the process wait for.
 pub(crate) async fn take_over(locks: &[Lock], guards: Vec<LockGuard>, attempts: Attempts) -> Result<Vec<LockGuard>> {
     let client = &locks[0].client;
+    let context = client.context();
     let Some(delay) = client.capabilities().takeover_delay else { return Ok(guards) };
-    let deadline = if let Attempts::Until(deadline) = attempts { deadline } else { client.context().clock.now() };
-    let mut granted = Vec::with_capacity(locks.len());
-    for (lock, guard) in locks.iter().zip(guards) {
-        granted.push(GrantedLock { lock: lock.clone(), guard, deadline });
-    }
-    let (reply, result) = oneshot::channel();
+    let deadline = if let Attempts::Until(deadline) = attempts { deadline } else { context.clock.now() };
+    let (caller, result) = oneshot::channel();
+    let takeover = Takeover { client: client.clone(), delay, deadline, caller };
+    let locks = locks.to_vec();
+    set_in_takeover(&guards, true);
+    let cleanup = context.keepers.count_cleanup();
     client.inner.background.spawn(Box::pin(async move {
-        let _ = reply.send(complete(granted, delay).await);
+        let result = takeover.run(&locks, guards).await;
+        let _ = takeover.caller.send(result);
+        drop(cleanup);
     }))?;
     match result.await.unwrap_or_else(|_| Err(gone())) {
-        Err(error) if error.kind() == ErrorKind::Lost && client.context().clock.now() >= deadline => {
-            client.context().check_open()?;
+        Err(error) if error.kind() == ErrorKind::Lost && context.clock.now() >= deadline => {
+            context.check_open()?;
             Err(Error::new(ErrorKind::Unavailable, format!("the takeover was interrupted: {error}")))
         }
         result => result,
     }
 }
 
-/// Waits for the previous holders of all `locks`, opens their marks, and applies each lock's hold options.
-async fn complete(locks: Vec<GrantedLock>, delay: Duration) -> Result<Vec<LockGuard>> {
-    let client = &locks[0].lock.client;
-    let successor = Successor { delay, clock: &client.context().clock, listener: client.inner.takeover_listener };
-    let seen = try_join_all(locks.iter().map(|lock| successor.wait_for_predecessor(lock))).await?;
-    // Use `join_all` and not `try_join_all`: if one failure cancelled the other calls, they would leave their marks
-    // open.
-    let opened = join_all(locks.iter().zip(seen).map(|(lock, seen)| successor.open_mark(lock, seen))).await;
-    for result in opened {
-        result?;
+fn set_in_takeover(guards: &[LockGuard], is_in_takeover: bool) {
+    for guard in guards {
+        guard.is_in_takeover.store(is_in_takeover, Ordering::SeqCst);
     }
-    join_all(locks.iter().map(|granted| granted.guard.set_hold_options(granted.lock.options.hold))).await;
-    Ok(locks.into_iter().map(|granted| granted.guard).collect())
+}
+
+/// The takeover of one lock, or of the locks of a set.
+struct Takeover {
+    client: LockClient,
+    delay: Duration,
+    /// The end of the caller's wait.
+    deadline: BootTime,
+    caller: oneshot::Sender<Result<Vec<LockGuard>>>,
+}
+
+impl Takeover {
+    /// Waits for the previous holders of all `locks`, opens their marks, and applies each lock's hold options.
+    ///
+    /// `close` and the exit of the process end the wait, but not the opening. A mark may be closed only after its grant
+    /// has been confirmed, so an interrupted opening would leave it open.
+    async fn run(&self, locks: &[Lock], guards: Vec<LockGuard>) -> Result<Vec<LockGuard>> {
+        let context = self.client.context();
+        let must_end = &context.keepers.ends_takeovers;
+        let listener = self.client.inner.takeover_listener;
+        let successor = Successor { delay: self.delay, clock: &context.clock, listener };
+        let granted = locks.iter().zip(&guards).map(|(lock, guard)| GrantedLock { takeover: self, lock, guard });
+        let granted = Vec::from_iter(granted);
+
+        let wait = || try_join_all(granted.iter().map(|lock| successor.wait_for_predecessor(lock)));
+        let seen = must_end.unless_set(wait).await.ok_or_else(ended)??;
+
+        // Without a caller, only replace the marks that were open, so that the release closes them. Otherwise callers
+        // that always give up early would never get past an open mark.
+        let has_caller = !self.caller.is_closed();
+        let to_open = granted.iter().zip(seen).filter(|(_, seen)| has_caller || seen.is_open());
+        // Use `join_all` and not `try_join_all`: if one failure cancelled the other calls, they would leave their marks
+        // open.
+        for result in join_all(to_open.map(|(lock, seen)| successor.open_mark(lock, seen))).await {
+            result?;
+        }
+        join_all(granted.iter().map(|granted| granted.guard.set_hold_options(granted.lock.options.hold))).await;
+
+        // In this order, either the keepers or this check see a concurrent `close`.
+        set_in_takeover(&guards, false);
+        if must_end.is_set() { Err(ended()) } else { Ok(guards) }
+    }
+
+    /// Returns whether no caller will get the guards.
+    fn is_abandoned(&self) -> bool {
+        self.caller.is_closed() || self.client.context().keepers.ends_takeovers.is_set()
+    }
+}
+
+fn ended() -> Error {
+    Error::new(ErrorKind::Closed, "the client was closed during a takeover, or the process is exiting")
 }
 
 /// A lock that its caller may not use yet.
-struct GrantedLock {
-    lock: Lock,
-    guard: LockGuard,
-    /// The end of the caller's wait.
-    deadline: BootTime,
+struct GrantedLock<'a> {
+    takeover: &'a Takeover,
+    lock: &'a Lock,
+    guard: &'a LockGuard,
 }
 
-impl GrantedLock {
-    /// Retries `request` after retryable errors, until the caller's deadline or the loss of the lease. With
-    /// `retries_short_lived_errors`, the retries continue for at least the client's retry period, even past the
-    /// deadline.
-    async fn retry<T, F: Future<Output = Result<T>>>(&self, request: impl Fn() -> F) -> Result<T> {
+impl GrantedLock<'_> {
+    /// Retries `request` after retryable errors, until the lease is lost or the caller's wait ends. With
+    /// `retries_short_lived_errors`, that wait lasts for at least the client's retry period. With or without a caller,
+    /// the retries continue for `min_time` after the first error.
+    async fn retry<T, F: Future<Output = Result<T>>>(&self, min_time: Duration, request: impl Fn() -> F) -> Result<T> {
         let context = self.lock.client.context();
         let clock = &context.clock;
-        let mut retries_until = self.deadline;
+        let mut wait_ends_at = self.takeover.deadline;
         if self.lock.options.retries_short_lived_errors {
-            retries_until = retries_until.max(clock.now() + context.service.timeouts.retry_period());
+            wait_ends_at = wait_ends_at.max(clock.now() + context.service.timeouts.retry_period());
         }
+        let mut first_error_at = None;
         let mut backoff = BACKOFF;
         loop {
             let error = match request().await {
                 Err(error) if error.is_retryable() => error,
                 response => return response,
             };
+            let mut retries_until = *first_error_at.get_or_insert(clock.now()) + min_time;
+            if !self.takeover.is_abandoned() {
+                retries_until = retries_until.max(wait_ends_at);
+            }
             let own_delay = jitter(backoff.advance(), fastrand::f32());
             let retry_at = clock.now() + error.retry_delay(own_delay).max(own_delay);
             tokio::select! {
@@ -116,21 +164,28 @@ impl GrantedLock {
             }
         }
     }
+
+    /// Returns for how long a failed request of the opening is retried at least. Giving up can leave the mark open,
+    /// which costs the next holder the whole delay.
+    fn opening_retry_time(&self) -> Duration {
+        self.lock.client.context().service.overdue()
+    }
 }
 
-impl Requests for GrantedLock {
+impl Requests for GrantedLock<'_> {
     fn lease(&self) -> Arc<Lease> {
         self.guard.lease()
     }
 
     async fn raise_mark(&self, to: Mark) -> Result<Mark> {
         let name = mark::name_for(self.guard.name())?;
-        let raised = self.retry(|| self.lock.client.raise_watermark(&name, to.0)).await;
+        let min_time = if to.is_open() { self.opening_retry_time() } else { Duration::ZERO };
+        let raised = self.retry(min_time, || self.lock.client.raise_watermark_despite_close(&name, to.0)).await;
         let lock_name = self.guard.name();
         raised.map(Mark).map_err(|error| error.in_context(format_args!("the takeover mark of lock {lock_name:?}")))
     }
 
     async fn confirm(&self) -> Result<()> {
-        self.retry(|| self.guard.confirm()).await
+        self.retry(self.opening_retry_time(), || self.guard.confirm()).await
     }
 }

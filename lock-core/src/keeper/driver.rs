@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Poll::Ready, ready};
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use futures_util::FutureExt;
 use futures_util::future::{Fuse, FusedFuture};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::timeout;
 
 use super::admission::Slot;
 use super::context::ClientContext;
@@ -28,7 +30,7 @@ use crate::lifecycle::{Action, Conditions, Event, ExtendRequest, Lifecycle};
 use crate::takeover::holder;
 use crate::takeover::mark::Mark;
 use crate::telemetry::{Metrics, Operation, log_event};
-use crate::{BootTime, Claim, Clock, FencingToken, Lease, LockName, Watching};
+use crate::{BootTime, Claim, Clock, FencingToken, Lease, Watching};
 
 /// How many pending extensions of one claim may wait for longer than `op_timeout`. With the default TTL, a claim never
 /// exceeds this number. With a long TTL, the retries during an outage would pile up without this limit.
@@ -62,6 +64,8 @@ struct Io {
     /// The keeper that is releasing the claim's previous owner ID.
     old_claim: Option<JoinHandle<()>>,
     held: Option<HeldLease>,
+    /// Whether the takeover mark was closed ahead of the release request.
+    has_closed_mark: bool,
     caller: Option<oneshot::Sender<Outcome>>,
 }
 
@@ -112,6 +116,7 @@ impl Keeper {
         loop {
             let Some(deadline) = driver.deliver(lifecycle, &context, &mut slot, event) else { return };
             slot.withdraw_unless_requested();
+            driver.close_mark_during_min_hold();
             if let Some(PendingRequest { operation, timeout }) = &mut driver.io.request
                 && call.is_terminated()
             {
@@ -198,9 +203,10 @@ impl Driver {
         let lease = self.io.held.as_ref().map(|held| &held.lease);
         let slot = RefCell::new(slot);
         let no_response = || if slot.borrow().is_waiting() { context.not_sent() } else { context.no_response() };
+        let is_in_takeover = || lease.is_some_and(|lease| lease.is_in_takeover.load(Ordering::SeqCst));
         let conditions = Conditions {
             settings: &context.settings,
-            is_closing: context.keepers.is_closing(),
+            is_closing: context.keepers.is_closing() && !is_in_takeover(),
             is_caller_gone: self.io.caller.is_none(),
             is_at_front: position.is_at_front,
             queue_outage: position.outage,
@@ -309,9 +315,7 @@ impl Driver {
             }
             (Action::ExtendLease(validity), Some(held)) => {
                 held.lease.extend(validity);
-                if let Some(&opened) = held.lease.takeover_mark.get() {
-                    self.restore_mark(claim.name.clone(), Mark(opened));
-                }
+                self.write_mark();
             }
             (Action::EndLease(reason, outage), Some(held)) => {
                 let loss = held.lease.end(End::Lost(reason));
@@ -351,17 +355,28 @@ impl Driver {
         });
     }
 
-    /// Writes the takeover mark again. An error is ignored, because the lease does not depend on the mark, and the mark
-    /// is written again after the next extension.
-    fn restore_mark(&mut self, lock: LockName, opened: Mark) {
+    /// Closes the takeover mark if the holder has released its lease, but `min_hold` delays the release request. The
+    /// process may exit before that request is due.
+    fn close_mark_during_min_hold(&mut self) {
+        let Io { request: None, held: Some(held), has_closed_mark: false, .. } = &self.io else { return };
+        if holder::current_mark(&held.lease).is_some_and(|mark| !mark.is_open()) {
+            self.io.has_closed_mark = true;
+            self.write_mark();
+        }
+    }
+
+    /// Writes the holder's takeover mark, if it has one. An error is ignored, because the lease does not depend on the
+    /// mark, and the mark is written again after the next extension and with the release.
+    fn write_mark(&mut self) {
+        let Some(HeldLease { lease, .. }) = &self.io.held else { return };
+        let Some(mark) = holder::current_mark(lease) else { return };
+        let lock = lease.name().clone();
         let context = Arc::clone(&self.context);
+        let cleanup = if mark.is_open() { None } else { Some(context.keepers.count_cleanup()) };
         self.io.extensions.get_or_insert_default().spawn(async move {
             let service = &context.service;
-            let _ = tokio::time::timeout(
-                service.timeouts.op_timeout,
-                holder::restore_mark(&*service.backend, &lock, opened),
-            )
-            .await;
+            let _ = timeout(service.timeouts.op_timeout, holder::write_mark(&*service.backend, &lock, mark)).await;
+            drop(cleanup);
             Event::Wakeup
         });
     }

@@ -6,7 +6,8 @@
 //! glibc runs that destructor in `exit`. At that point `main` has returned and its runtime is gone, but other threads
 //! are still running. Waiting in the destructor therefore blocks no runtime.
 //!
-//! Locks that are still held are not released, since other threads may still be working under them.
+//! Locks that are still held are not released, since other threads may still be working under them. A lock in a
+//! takeover is released, since no caller has its guard yet.
 use std::cell::Cell;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
@@ -22,6 +23,9 @@ use crate::base::{PerProcess, lock};
 
 /// The longest time by which the exit is delayed. It takes this long when a service is unavailable.
 const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Replaces `TIMEOUT` if a client has a takeover delay. Ending a takeover takes up to three consecutive calls.
+const TAKEOVER_TIMEOUT: Duration = TIMEOUT.saturating_mul(3);
 
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
@@ -65,7 +69,15 @@ fn clients() -> MutexGuard<'static, Vec<Client>> {
     lock(CLIENTS.get())
 }
 
-async fn flush(context: Arc<ClientContext>) {
+/// Ends the client's takeovers, and waits for its pending releases.
+pub(crate) async fn flush(context: Arc<ClientContext>) {
+    context.keepers.ends_takeovers.set();
+    wait_for_cleanups(&context).await;
+    // A takeover that has just ended has only woken its keepers.
+    wait_for_cleanups(&context).await;
+}
+
+async fn wait_for_cleanups(context: &ClientContext) {
     // The keepers of dropped guards and futures have already been woken. Let them run, so that they have begun their
     // cleanup before the loop below checks for it.
     context.inbox.flush().await;
@@ -89,9 +101,10 @@ impl Drop for Hook {
         let mut clients = clients().clone();
         // Skip the clients that are closing. `close` has already waited for them, with its own deadline.
         clients.retain(|client| !client.context.keepers.is_closing());
+        let has_takeovers = clients.iter().any(|client| client.context.settings.capabilities.takeover_delay.is_some());
         let flushes = Vec::from_iter(clients.into_iter().map(|client| client.runtime.spawn(flush(client.context))));
         let clock = Clock::system();
-        let deadline = clock.now() + TIMEOUT;
+        let deadline = clock.now() + if has_takeovers { TAKEOVER_TIMEOUT } else { TIMEOUT };
         while clock.now() < deadline && !flushes.iter().all(|flush| flush.is_finished()) {
             #[expect(
                 clippy::disallowed_methods,

@@ -22,6 +22,8 @@ mod watch_pacer;
 pub(crate) use self::background::Background;
 pub(crate) use self::context::ClientContext;
 pub(crate) use self::driver::Keeper;
+#[cfg(feature = "test-util")]
+pub(crate) use self::exit::flush;
 pub(crate) use self::highest_tokens::HighestTokens;
 pub(crate) use self::local_queue::Ticket;
 pub(crate) use self::observable::Observable;

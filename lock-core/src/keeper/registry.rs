@@ -7,6 +7,7 @@ use hashbrown::HashMap;
 use tokio::sync::Notify;
 
 use super::local_queue::Ticket;
+use super::observable::Observable;
 use crate::base::lock;
 use crate::lease::Signal;
 use crate::{BootTime, LockName};
@@ -14,10 +15,13 @@ use crate::{BootTime, LockName};
 #[derive(Default)]
 pub(crate) struct Registry {
     is_closing: AtomicBool,
+    /// Set when the client closes or the process exits. No takeover may start to open a mark from then on.
+    pub(crate) ends_takeovers: Observable<bool>,
     /// The running keepers, by the numbers of their tickets.
     running: Mutex<HashMap<u64, RunningKeeper>>,
     emptied: Notify,
-    /// How many keepers have only a release left to do.
+    /// How many tasks the exit of the process waits for: keepers that have only a release left to do, takeovers, and
+    /// writes that close a takeover mark.
     cleanups: AtomicUsize,
     /// How many keepers have a lease.
     holds: AtomicUsize,
@@ -43,8 +47,11 @@ struct Unreleased {
 pub(super) struct Registration {
     registry: Arc<Registry>,
     ticket: u64,
-    is_cleaning_up: bool,
+    cleanup: Option<CleanupCount>,
 }
+
+/// Counts one task in `Registry::cleanups`, for as long as this value exists.
+pub(crate) struct CleanupCount(Arc<Registry>);
 
 /// Counts one lease in `Registry::holds`, for as long as this value exists.
 pub(super) struct HoldCount(Arc<Registry>);
@@ -57,11 +64,12 @@ impl Registry {
             // `close` may have woken the keepers before this one was registered, so wake this one now.
             ticket.signal.notify();
         }
-        Registration { registry: Arc::clone(self), ticket: ticket.number, is_cleaning_up: false }
+        Registration { registry: Arc::clone(self), ticket: ticket.number, cleanup: None }
     }
 
     /// Refuses new work, and makes all keepers finish.
     pub(crate) fn close(&self) {
+        self.ends_takeovers.set();
         self.is_closing.store(true, Ordering::SeqCst);
         self.wake_all();
     }
@@ -86,6 +94,11 @@ impl Registry {
         while self.len() > 0 {
             self.emptied.notified().await;
         }
+    }
+
+    pub(crate) fn count_cleanup(self: &Arc<Self>) -> CleanupCount {
+        self.cleanups.fetch_add(1, Ordering::Relaxed);
+        CleanupCount(Arc::clone(self))
     }
 
     pub(crate) fn has_pending_cleanups(&self) -> bool {
@@ -133,23 +146,23 @@ impl Registry {
 
 impl Registration {
     pub(super) fn begin_cleanup(&mut self) {
-        if !self.is_cleaning_up {
-            self.is_cleaning_up = true;
-            self.registry.cleanups.fetch_add(1, Ordering::Relaxed);
-        }
+        self.cleanup.get_or_insert_with(|| self.registry.count_cleanup());
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        if self.is_cleaning_up {
-            self.registry.cleanups.fetch_sub(1, Ordering::Relaxed);
-        }
         let mut running = lock(&self.registry.running);
         running.remove(&self.ticket);
         if running.is_empty() {
             self.registry.emptied.notify_one();
         }
+    }
+}
+
+impl Drop for CleanupCount {
+    fn drop(&mut self) {
+        self.0.cleanups.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

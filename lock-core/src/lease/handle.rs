@@ -1,5 +1,6 @@
 use std::fmt;
 use std::pin::pin;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -29,6 +30,9 @@ pub struct Lease {
     pub(crate) slot: OnceLock<usize>,
     /// The takeover mark that the holder has opened, if its client has a takeover delay.
     pub(crate) takeover_mark: OnceLock<u64>,
+    /// Whether a takeover has the guard. Closing the client does not end such a lease: the takeover drops the guard,
+    /// once that leaves no mark open.
+    pub(crate) is_in_takeover: AtomicBool,
     clock: Clock,
     /// The process whose keeper extends the lease. A forked child has a copy of the lease, but no keeper.
     process: Process,
@@ -166,6 +170,7 @@ impl Lease {
             token: claim.token.expect("the claim has been granted"),
             slot: OnceLock::new(),
             takeover_mark: OnceLock::new(),
+            is_in_takeover: AtomicBool::new(false),
             clock: clock.clone(),
             process: process.clone(),
             progress: Mutex::new(Progress::new(validity, claim.ttl)),

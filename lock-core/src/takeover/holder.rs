@@ -5,6 +5,7 @@ use futures_util::future::join;
 use tokio::time::sleep;
 
 use super::mark::{self, Mark};
+use crate::lease::LeaseStatus;
 use crate::telemetry::log_event;
 use crate::{Attempt, Backend, Capabilities, Claim, Extension, Lease, LockName, LossReason, Release, Result};
 
@@ -28,10 +29,17 @@ pub(crate) fn limit_extension(mut extension: Extension, capabilities: &Capabilit
     extension
 }
 
-/// Writes the holder's mark again, in case the service has lost it. On Redlock, for example, a grant survives a rolling
-/// restart, but a watermark survives only if it is used during the restart.
-pub(crate) async fn restore_mark(backend: &dyn Backend, lock: &LockName, opened: Mark) -> Result<()> {
-    backend.raise_watermark(&mark::name_for(lock)?, opened.0).await?;
+/// Returns the mark that the service should store for `lease`: it is closed once the holder has released the lease.
+/// Returns `None` if the holder has opened no mark.
+pub(crate) fn current_mark(lease: &Lease) -> Option<Mark> {
+    let opened = Mark(*lease.takeover_mark.get()?);
+    if lease.status() == LeaseStatus::Released { Some(opened.closed()) } else { Some(opened) }
+}
+
+/// Writes the holder's mark. A holder repeats that, in case the service has lost the mark. On Redlock, for example, a
+/// grant survives a rolling restart, but a watermark survives only if it is used during the restart.
+pub(crate) async fn write_mark(backend: &dyn Backend, lock: &LockName, mark: Mark) -> Result<()> {
+    backend.raise_watermark(&mark::name_for(lock)?, mark.0).await?;
     Ok(())
 }
 

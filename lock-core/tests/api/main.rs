@@ -9,6 +9,7 @@ mod extending;
 mod finishing;
 mod futures;
 mod holding;
+mod leaving_takeovers;
 mod many_locks;
 mod memory;
 mod migration;
