@@ -24,6 +24,7 @@ pub(crate) fn scenario(family: Family, rng: &mut Rng) -> Scenario {
         Family::Busy => busy(&mut scenario, rng),
         Family::Takeover => takeover(&mut scenario, rng),
         Family::Chain => chain(&mut scenario, rng),
+        Family::Orderly => orderly(&mut scenario, rng),
     }
     scenario
 }
@@ -188,6 +189,14 @@ fn chain(scenario: &mut Scenario, rng: &mut Rng) {
         }
         at = end + up_to(rng, ttl / 8);
     }
+}
+
+fn orderly(scenario: &mut Scenario, rng: &mut Rng) {
+    takeover(scenario, rng);
+    scenario.faults.episodes.clear();
+    scenario.time_per_request = Duration::ZERO;
+    scenario.tasks_per_host = 1;
+    scenario.kinds = subset(rng, &[Exclusive, Permit, Set, Election, RunOncePer, SucceedOncePer]);
 }
 
 fn store(rng: &mut Rng, ttl: Duration) -> Behavior {

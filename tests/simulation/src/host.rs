@@ -9,6 +9,7 @@ use tokio::runtime::Handle;
 
 use crate::ledger::ClientRecord;
 use crate::observed_backend::ObservedBackend;
+use crate::orderly_checks;
 use crate::random::up_to;
 use crate::safety;
 use crate::scenario::{NEW_SERVICE, OLD_SERVICE};
@@ -89,6 +90,21 @@ impl Hosts {
         }
     }
 
+    /// Ends the process of `host` as the return from `main` does, and starts a new one.
+    pub(crate) async fn exit(&self, host: usize) {
+        let world = &self.world;
+        let old = self.client(host);
+        self.connect(host);
+        world.log(&[], format_args!("host {host}: exits"));
+        world.ledger().clients[old.number].closed_at = Some(world.now());
+        tokio::spawn(old.locks.prepare_exit()).await.expect("the task is not aborted");
+        world.ledger().clients[old.number].has_exited = true;
+        world.log(&[], format_args!("host {host}: has exited"));
+        orderly_checks::check_exited(world, old.number);
+        // This only ends the client's tasks.
+        old.locks.close(Duration::ZERO).await;
+    }
+
     pub(crate) fn suspend(&self, length: Duration) {
         self.clocks.iter().for_each(|clock| clock.jump(length));
         self.world.suspend(length);
@@ -120,7 +136,7 @@ impl Hosts {
     /// Adds a client on `host` to the ledger, and returns the client's number.
     fn register(&self, host: usize) -> usize {
         let clients = &mut self.world.ledger().clients;
-        clients.push(ClientRecord { host, closed_at: None });
+        clients.push(ClientRecord { host, ..ClientRecord::default() });
         clients.len() - 1
     }
 

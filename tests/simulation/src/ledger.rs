@@ -1,6 +1,6 @@
 //! The ground truth of a run: the tasks' operations, their leases, and what the services store. The checks compare
 //! these records with each other.
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -44,9 +44,14 @@ pub(crate) struct Raise {
     pub(crate) confirmed_at: Option<Duration>,
 }
 
+#[derive(Default)]
 pub(crate) struct ClientRecord {
     pub(crate) host: usize,
     pub(crate) closed_at: Option<Duration>,
+    /// Whether the client's process has exited. No request of it reaches a service from then on.
+    pub(crate) has_exited: bool,
+    /// The locks whose takeover marks were open when the client last read them, each with the service's index.
+    pub(crate) open_marks: HashSet<(LockName, usize)>,
 }
 
 pub(crate) struct OperationRecord {

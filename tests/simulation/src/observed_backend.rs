@@ -12,9 +12,9 @@ use lock_core::{
 use tokio::time::timeout;
 
 use crate::faults::Fault;
-use crate::period_checks;
 use crate::safety::{self, Request};
 use crate::services::{FORCE_RELEASE, Network, Service};
+use crate::{orderly_checks, period_checks};
 
 pub(crate) struct ObservedBackend {
     pub(crate) network: Arc<Network>,
@@ -67,6 +67,10 @@ impl ObservedBackend {
         };
         world
             .log(&[lock.as_str()], format_args!("host {host}: has raised {name} to {to} at service {service}: {mark}"));
+        match to {
+            0 => orderly_checks::record_read(world, *client, (lock.clone(), *service), mark),
+            _ => orderly_checks::check_raise(world, *client, (lock.clone(), *service), to),
+        }
         if self.network.suffers(Fault::LostGrant) {
             self.service.lose_grants(lock);
         }

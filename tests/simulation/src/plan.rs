@@ -109,6 +109,10 @@ impl Plan {
         if scenario.family != Family::Near {
             plan.is_loop = kind.is_periodic() && chance(rng, 30);
         }
+        if scenario.family == Family::Orderly {
+            // The next holder has to wait out a lease that has expired.
+            plan.auto_extend = true;
+        }
         if scenario.is_in_crowd(host) {
             plan.work /= CROWD_SPEEDUP;
             plan.min_hold = Duration::ZERO;

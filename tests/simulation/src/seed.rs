@@ -22,11 +22,14 @@ pub(crate) enum Family {
     Takeover,
     /// One takeover follows another. Each begins just after the delayed requests of a partitioned host have arrived.
     Chain,
+    /// A takeover delay without any fault. Each operation has its own process, which closes its client or exits at any
+    /// step.
+    Orderly,
 }
 
 impl Family {
-    pub(crate) const ALL: [Self; 7] =
-        [Self::Near, Self::Far, Self::Record, Self::Crowd, Self::Busy, Self::Takeover, Self::Chain];
+    pub(crate) const ALL: [Self; 8] =
+        [Self::Near, Self::Far, Self::Record, Self::Crowd, Self::Busy, Self::Takeover, Self::Chain, Self::Orderly];
 
     fn name(self) -> String {
         format!("{self:?}").to_lowercase()

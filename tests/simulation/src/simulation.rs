@@ -8,7 +8,7 @@
 //! | `host`, `host_faults`, `migration` | the hosts, and what happens to them |
 //! | `workload`, `api_calls`, `jobs`, `orders`, `operation` | everything above the client |
 //! | `observed_backend`, `services` | everything below the client |
-//! | `safety`, `liveness`, `period_checks` | the checks |
+//! | `safety`, `liveness`, `period_checks`, `orderly_checks` | the checks |
 //! | `world`, `ledger`, `load`, `trace` | the shared state of a run, its ground truth, and its events |
 //!
 //! A run is repeatable only if lock-core handles events in a repeatable order. For that reason, lock-core uses only
@@ -28,6 +28,7 @@ mod load;
 mod migration;
 mod observed_backend;
 mod operation;
+mod orderly_checks;
 mod orders;
 mod period_checks;
 mod plan;
@@ -47,7 +48,7 @@ use std::process::Command;
 
 use self::run::run;
 use self::search::{SEED_VARIABLE, search};
-use self::seed::Family::{Crowd, Far, Near, Record, Takeover};
+use self::seed::Family::{Crowd, Far, Near, Orderly, Record, Takeover};
 use self::seed::Seed;
 use self::trace::Events;
 
@@ -74,6 +75,11 @@ fn fixed_seeds() {
 }
 
 #[test]
+fn fixed_orderly_seeds() {
+    search((0..200).map(|number| Seed::new(Orderly, number)));
+}
+
+#[test]
 fn kept_seeds() {
     search(KEPT_SEEDS.iter().copied());
 }
@@ -88,6 +94,12 @@ fn new_seeds() {
 #[ignore = "takes minutes: scripts/test --full simulation"]
 fn new_takeover_seeds() {
     search_new(Seed::nth_takeover);
+}
+
+#[test]
+#[ignore = "takes minutes: scripts/test --full simulation"]
+fn new_orderly_seeds() {
+    search_new(|number| Seed::new(Orderly, number));
 }
 
 /// Starts at the seed in [`SEED_VARIABLE`], or else at a random one.

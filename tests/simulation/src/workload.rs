@@ -4,6 +4,9 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::Poll;
 
+use fastrand::Rng;
+use futures_util::future::join;
+use lock_core::Result;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
@@ -11,7 +14,8 @@ use crate::api_calls::perform;
 use crate::host::Hosts;
 use crate::operation::Operation;
 use crate::plan::{CROWD_SPEEDUP, Interruption, Plan};
-use crate::random::{chance, skewed};
+use crate::random::{chance, pick, skewed, up_to};
+use crate::seed::Family;
 
 /// Runs `count` operations on `host`, one after another.
 pub(crate) async fn run_task(hosts: Rc<Hosts>, host: usize, count: usize) {
@@ -26,9 +30,51 @@ pub(crate) async fn run_task(hosts: Rc<Hosts>, host: usize, count: usize) {
         }
         let client = hosts.client(host);
         let operation = Operation::begin(world, client.number, Plan::new(&world.scenario, host, &mut rng));
-        let result = interrupt(operation.plan.interruption, pin!(perform(&operation, &client, rng.fork()))).await;
-        operation.end(result);
+        let work_rng = rng.fork();
+        let work = async { interrupt(operation.plan.interruption, pin!(perform(&operation, &client, work_rng))).await };
+        if world.scenario.family == Family::Orderly {
+            run_process(&hosts, &operation, work, &mut rng).await;
+        } else {
+            operation.end(work.await);
+        }
     }
+}
+
+/// Runs `work` as the only operation of a process. The process closes its client or exits when the work has ended, or
+/// soon after a random request.
+async fn run_process(
+    hosts: &Hosts,
+    operation: &Operation,
+    work: impl Future<Output = Option<Result<()>>>,
+    rng: &mut Rng,
+) {
+    let world = &hosts.world;
+    let max_requests = pick(rng, &[4, 8, 16, 64]);
+    let requests = rng.usize(1..=max_requests);
+    let delay = up_to(rng, world.scenario.latency() * 2);
+    let stop = async {
+        for _ in 0..requests {
+            world.request_sent.notified().await;
+        }
+        sleep(delay).await;
+    };
+    let close = hosts.restart(operation.host, world.scenario.settling_time());
+    let mut work = Box::pin(work);
+    let result = tokio::select! {
+        biased;
+        result = &mut work => result,
+        () = stop => {
+            if chance(rng, 30) {
+                // The client is closed under the running work.
+                join(async { operation.end(work.await) }, close).await;
+                return;
+            }
+            None
+        }
+    };
+    drop(work);
+    operation.end(result);
+    if rng.bool() { close.await } else { hosts.exit(operation.host).await }
 }
 
 /// Awaits `future`, subject to `interruption`. Returns `None` if the interruption cancels the future, which the caller

@@ -27,6 +27,8 @@ pub(crate) struct World {
     trace: Mutex<Trace>,
     resumed: Notify,
     pub(crate) failed: Notify,
+    /// Notified whenever a client sends a request.
+    pub(crate) request_sent: Notify,
 }
 
 impl World {
@@ -43,6 +45,7 @@ impl World {
             trace: Mutex::new(Trace::new(events)),
             resumed: Notify::new(),
             failed: Notify::new(),
+            request_sent: Notify::new(),
         }
     }
 

@@ -62,7 +62,11 @@ impl Network {
     }
 
     pub(crate) fn fate_of_call(&self, name: &str) -> Fate {
-        let fate = self.draw(Fault::affects_requests);
+        self.world.request_sent.notify_waiters();
+        let mut fate = self.draw(Fault::affects_requests);
+        if self.world.ledger().clients[self.client].has_exited {
+            fate.fault = Some(Fault::Rejection);
+        }
         if let Some(fault) = fate.fault {
             self.world.log(&[name], format_args!("host {}: [{fault:?}] in a request for {name}", self.host));
         }
