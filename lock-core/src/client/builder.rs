@@ -152,7 +152,8 @@ impl LockClientBuilder {
     /// measured on the next holder's monotonic clock. **This time does not count towards the
     /// [`wait`](crate::Lock::wait)**, and even [`try_acquire`](crate::Lock::try_acquire) waits for it. If the time did
     /// count, a program that times out and exits would start the delay anew on each run, and could never acquire the
-    /// lock again. If the future is dropped, the client completes the delay in the background.
+    /// lock again. If the future is dropped, the client completes the delay in the background, unless it is closed or
+    /// the process exits.
     ///
     /// `min_hold`, `max_hold` and `auto_extend(false)` apply from the end of the delay.
     ///

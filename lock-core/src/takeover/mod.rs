@@ -10,7 +10,8 @@
 //! 3. It opens the mark, with a new sequence number.
 //! 4. It confirms its grant by an extension. Success shows that it has held the grant since step 1. No other holder
 //!    can therefore have the same sequence number, and every later holder will read this mark. Only now does the caller
-//!    get the guard.
+//!    get the guard. Only a confirmed mark may be closed, so neither a cancellation, nor `close`, nor the exit of the
+//!    process interrupts steps 3 and 4.
 //! 5. It writes the mark again after each extension, and closes the mark when it releases the lock. If closing fails,
 //!    the only consequence is that the next holder waits needlessly.
 //!

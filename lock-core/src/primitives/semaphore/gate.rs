@@ -57,8 +57,8 @@ pub(super) fn lock(slots: &Slots) -> Lock {
     gate
 }
 
-/// Waits until the gate's holder is known to have a lower limit than `slots`, and returns the first slot that the holder
-/// may not try.
+/// Waits until the gate's holder is known to have a lower limit than `slots`, and returns the first slot that the
+/// holder may not try.
 ///
 /// A holder that states no limit counts as having a single slot, once it has left another one free for `SWEEP_TIME`.
 pub(super) async fn first_untried(slots: &Slots) -> usize {
