@@ -14,13 +14,9 @@ mod watermarks;
 
 use std::fmt;
 use std::future::Future;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
-
-use crate::backend::{CallScope, Progress};
 use crate::keeper::{Background, ClientContext};
 use crate::takeover::successor::Listener;
 use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, Result};
@@ -302,50 +298,6 @@ impl LockClient {
     /// Returns whether `other` is this client or a clone of it.
     pub(crate) fn is_same_client(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.inner, &other.inner)
-    }
-
-    /// Runs a call of the backend in the background. The call times out if it goes too long without either completing
-    /// or reporting progress.
-    pub(crate) async fn call_backend<T: Send + 'static, F>(&self, call: impl FnOnce(Arc<dyn Backend>) -> F) -> Result<T>
-    where
-        F: Future<Output = Result<T>> + Send + 'static,
-    {
-        self.call_backend_while(ClientContext::check_open, call).await
-    }
-
-    /// Like [`call_backend`](Self::call_backend), but `check` decides whether the call may start and continue.
-    async fn call_backend_while<T: Send + 'static, F>(
-        &self,
-        check: fn(&ClientContext) -> Result<()>,
-        call: impl FnOnce(Arc<dyn Backend>) -> F,
-    ) -> Result<T>
-    where
-        F: Future<Output = Result<T>> + Send + 'static,
-    {
-        check(self.context())?;
-        let (reply, response) = oneshot::channel();
-        let call = call(Arc::clone(&self.context().service.backend));
-        let client = self.clone();
-        self.inner.background.spawn(Box::pin(async move {
-            let context = client.context();
-            let progress = Progress::new(&context.clock, context.clock.now());
-            let mut call = pin!(CallScope::of(&progress).run(call));
-            let result = loop {
-                tokio::select! {
-                    biased;
-                    result = context.service.admin_call(&mut call) => break result,
-                    // Progress restarts the timeout, unless the check fails or the caller has gone.
-                    () = progress.reported.notified() => match check(context) {
-                        Err(error) => break Err(error),
-                        Ok(()) if reply.is_closed() => return,
-                        Ok(()) => {}
-                    },
-                }
-            };
-            // The caller may have been cancelled.
-            let _ = reply.send(result);
-        }))?;
-        response.await.unwrap_or_else(|_| Err(gone()))
     }
 }
 

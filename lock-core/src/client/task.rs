@@ -1,10 +1,14 @@
-//! Runs tasks and timers on the client's runtime.
+//! Runs tasks, timers and backend calls on the client's runtime.
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 
 use super::gone;
-use crate::{LockClient, Result};
+use crate::backend::{CallScope, Progress};
+use crate::keeper::ClientContext;
+use crate::{Backend, LockClient, Result};
 
 impl LockClient {
     /// Runs `task` on the client's runtime, which has timers even if the caller has none. The task is cancelled if the
@@ -42,5 +46,49 @@ impl LockClient {
             Ok(())
         };
         self.in_background(sleep).await
+    }
+
+    /// Runs a call of the backend in the background. The call times out if it goes too long without either completing
+    /// or reporting progress.
+    pub(crate) async fn call_backend<T: Send + 'static, F>(&self, call: impl FnOnce(Arc<dyn Backend>) -> F) -> Result<T>
+    where
+        F: Future<Output = Result<T>> + Send + 'static,
+    {
+        self.call_backend_while(ClientContext::check_open, call).await
+    }
+
+    /// Like [`call_backend`](Self::call_backend), but `check` decides whether the call may start and continue.
+    pub(super) async fn call_backend_while<T: Send + 'static, F>(
+        &self,
+        check: fn(&ClientContext) -> Result<()>,
+        call: impl FnOnce(Arc<dyn Backend>) -> F,
+    ) -> Result<T>
+    where
+        F: Future<Output = Result<T>> + Send + 'static,
+    {
+        check(self.context())?;
+        let (reply, response) = oneshot::channel();
+        let call = call(Arc::clone(&self.context().service.backend));
+        let client = self.clone();
+        self.inner.background.spawn(Box::pin(async move {
+            let context = client.context();
+            let progress = Progress::new(&context.clock, context.clock.now());
+            let mut call = pin!(CallScope::of(&progress).run(call));
+            let result = loop {
+                tokio::select! {
+                    biased;
+                    result = context.service.admin_call(&mut call) => break result,
+                    // Progress restarts the timeout, unless the check fails or the caller has gone.
+                    () = progress.reported.notified() => match check(context) {
+                        Err(error) => break Err(error),
+                        Ok(()) if reply.is_closed() => return,
+                        Ok(()) => {}
+                    },
+                }
+            };
+            // The caller may have been cancelled.
+            let _ = reply.send(result);
+        }))?;
+        response.await.unwrap_or_else(|_| Err(gone()))
     }
 }

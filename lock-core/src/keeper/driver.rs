@@ -12,7 +12,6 @@ use futures_util::FutureExt;
 use futures_util::future::{Fuse, FusedFuture};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::timeout;
 
 use super::admission::Slot;
 use super::context::ClientContext;
@@ -365,20 +364,10 @@ impl Driver {
         }
     }
 
-    /// Writes the holder's takeover mark, if it has one. An error is ignored, because the lease does not depend on the
-    /// mark, and the mark is written again after the next extension and with the release.
     fn write_mark(&mut self) {
-        let Some(HeldLease { lease, .. }) = &self.io.held else { return };
-        let Some(mark) = holder::current_mark(lease) else { return };
-        let lock = lease.name().clone();
-        let context = Arc::clone(&self.context);
-        let cleanup = if mark.is_open() { None } else { Some(context.keepers.count_cleanup()) };
-        self.io.extensions.get_or_insert_default().spawn(async move {
-            let service = &context.service;
-            let _ = timeout(service.timeouts.op_timeout, holder::write_mark(&*service.backend, &lock, mark)).await;
-            drop(cleanup);
-            Event::Wakeup
-        });
+        if let Some(write) = self.io.held.as_ref().and_then(|held| held.write_mark(&self.context)) {
+            self.io.extensions.get_or_insert_default().spawn(write.map(|()| Event::Wakeup));
+        }
     }
 
     fn grant(&mut self, validity: Validity, claim: &Claim) {

@@ -2,11 +2,13 @@
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use super::context::ClientContext;
 use super::registry::HoldCount;
 use crate::lease::{End, PendingLease};
 use crate::lifecycle::Reply;
+use crate::takeover::holder;
 use crate::telemetry::{Metrics, Operation, log_event};
 use crate::{Claim, Error, ErrorKind, FencingToken, Lease, LossReason, Release, Result};
 
@@ -106,6 +108,20 @@ impl HeldLease {
         if let Some(holder) = self.extension.take() {
             let _ = holder.send(reply);
         }
+    }
+
+    /// Returns a task that writes the holder's takeover mark, if it has one. The task ignores an error, because the
+    /// lease does not depend on the mark, and the mark is written again after the next extension and with the release.
+    pub(super) fn write_mark(&self, context: &Arc<ClientContext>) -> Option<impl Future<Output = ()> + use<>> {
+        let mark = holder::current_mark(&self.lease)?;
+        let name = self.lease.name().clone();
+        let context = Arc::clone(context);
+        let cleanup = if mark.is_open() { None } else { Some(context.keepers.count_cleanup()) };
+        Some(async move {
+            let service = &context.service;
+            let _ = timeout(service.timeouts.op_timeout, holder::write_mark(&*service.backend, &name, mark)).await;
+            drop(cleanup);
+        })
     }
 
     pub(super) fn report_release(&self, context: &ClientContext, response: Result<Release>) {
