@@ -14,7 +14,7 @@ use std::io;
 use std::time::Duration;
 
 use lock_config::Schemes;
-use lock_core::unstable::drop_as_lost;
+use lock_core::unstable::{drop_as_lost, end_takeovers};
 use lock_core::{Lock, LockClient, LossReason};
 use rustix::process::Signal;
 use tokio::time::timeout;
@@ -124,6 +124,7 @@ async fn connect_and_run(
     if watchdog.must_keep_lock() {
         return result;
     }
+    end_takeovers(&locks).await;
     let is_lost = result.as_ref().is_err_and(|failure| failure.status == Status::LOST);
     let unreleased = locks.close(if is_lost { TIMEOUT_AFTER_LOSS } else { CLOSE_TIMEOUT }).await;
     if !is_lost {

@@ -132,16 +132,16 @@ pub(super) async fn an_exit_during_the_delay_releases_the_lock(kind: Kind) {
     assert!(is_open(&locks, "a").await);
 }
 
-pub(super) async fn a_return_while_the_mark_is_opened_closes_it(kind: Kind) {
-    let service = start_distant(kind, Duration::from_millis(200)).await;
+pub(super) async fn a_return_while_the_mark_is_opened_closes_it(kind: Kind, round_trip: Duration) {
+    let service = start_distant(kind, round_trip).await;
     run(&service, Ending::ReturnWhileOpening).await;
     let locks = connect(json!(direct_url(&service))).await;
     assert_eq!(locks.list("").await.unwrap(), []);
     assert!(!is_open(&locks, "a").await);
 }
 
-pub(super) async fn a_signal_while_the_mark_is_opened_closes_it(kind: Kind) {
-    let service = start_distant(kind, Duration::from_millis(200)).await;
+pub(super) async fn a_signal_while_the_mark_is_opened_closes_it(kind: Kind, round_trip: Duration) {
+    let service = start_distant(kind, round_trip).await;
     let locks = connect(json!(direct_url(&service))).await;
     let job = Locks::at(service.url()).run("a", &["--takeover-delay", DELAY], "exec sleep 60").spawn().unwrap();
     until(async || is_open(&locks, "a").await).await;

@@ -4,6 +4,8 @@ mod faults;
 pub(crate) mod leaving;
 mod load;
 
+use std::time::Duration;
+
 use lock_config::LockConfig;
 use lock_core::LockClient;
 use lock_lab::{REDIS, tests};
@@ -36,8 +38,11 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_each_with(leaving::no_step_leaves_a_lock_or_an_open_mark, Ending::Return).in_ci(&[Redis]);
     tests.on_each_with(leaving::no_step_leaves_a_lock_or_an_open_mark, Ending::Close).in_ci(&[Etcd]);
     tests.on_each(leaving::an_exit_during_the_delay_releases_the_lock).in_ci(&[Redis]);
-    tests.on_servers(leaving::a_return_while_the_mark_is_opened_closes_it).in_ci(&[Redis]);
-    tests.on_servers(leaving::a_signal_while_the_mark_is_opened_closes_it).in_ci(&[Redis]);
+    let round_trip = Duration::from_millis(200);
+    tests.on_each_with(leaving::a_return_while_the_mark_is_opened_closes_it, round_trip).on_servers().in_ci(&[Redis]);
+    tests.on_each_with(leaving::a_signal_while_the_mark_is_opened_closes_it, round_trip).on_servers().in_ci(&[Redis]);
+    // The opening alone takes most of the time that lockctl allows for its releases.
+    tests.on_each_with(leaving::a_signal_while_the_mark_is_opened_closes_it, round_trip * 8).only(&[Redis]);
 }
 
 async fn connect(config: Value) -> LockClient {

@@ -27,9 +27,10 @@ use crate::{
 /// holds the lock until the process exits or [`max_hold`](crate::Lock::max_hold) is reached.
 ///
 /// On Linux with glibc, a process whose main thread has used locks waits up to 1 s at exit for the releases of dropped
-/// guards, or 3 s with a [takeover delay](crate::LockClientBuilder::takeover_delay). The process does not wait for a
-/// release that `min_hold` delays, or for a client [on your runtime](crate::LockClientBuilder::on_runtime). To release
-/// the locks reliably on every platform, call [`LockClient::close`](crate::LockClient::close).
+/// guards. It first waits up to 10 s for a [takeover](crate::LockClientBuilder::takeover_delay) that is about to
+/// complete. The process does not wait for a release that `min_hold` delays, or for a client [on your
+/// runtime](crate::LockClientBuilder::on_runtime). To release the locks reliably on every platform, call
+/// [`LockClient::close`](crate::LockClient::close).
 ///
 /// # Examples
 ///

@@ -255,6 +255,7 @@ impl LockClient {
             if !context.is_same_process() {
                 return Vec::new();
             }
+            context.takeovers.must_end.set();
             context.keepers.close();
             if let Some(ended) = client.inner.background.stop(deadline) {
                 // An error means that the runtime has shut down.
@@ -283,12 +284,16 @@ impl LockClient {
         Some(what)
     }
 
-    /// Does what the exit of the process does for a client on its own thread, without the time limit. The simulation
-    /// uses this.
+    /// Does what the exit of the process does for a client on its own thread, without the time limit on releases. The
+    /// simulation uses this.
     #[cfg(feature = "test-util")]
     #[doc(hidden)]
     pub fn prepare_exit(&self) -> impl Future<Output = ()> + Send + use<> {
-        crate::keeper::flush(Arc::clone(self.context()))
+        let context = Arc::clone(self.context());
+        async move {
+            context.takeovers.end().await;
+            crate::keeper::flush(context).await;
+        }
     }
 
     pub(crate) fn context(&self) -> &Arc<ClientContext> {

@@ -51,11 +51,11 @@ pub(crate) async fn take_over(locks: &[Lock], guards: Vec<LockGuard>, attempts: 
     let takeover = Takeover { client: client.clone(), delay, deadline, caller };
     let locks = locks.to_vec();
     set_in_takeover(&guards, true);
-    let cleanup = context.keepers.count_cleanup();
+    let count = context.takeovers.count();
     client.inner.background.spawn(Box::pin(async move {
         let result = takeover.run(&locks, guards).await;
         let _ = takeover.caller.send(result);
-        drop(cleanup);
+        drop(count);
     }))?;
     match result.await.unwrap_or_else(|_| Err(gone())) {
         Err(error) if error.kind() == ErrorKind::Lost && context.clock.now() >= deadline => {
@@ -88,7 +88,7 @@ impl Takeover {
     /// has been confirmed, so an interrupted opening would leave it open.
     async fn run(&self, locks: &[Lock], guards: Vec<LockGuard>) -> Result<Vec<LockGuard>> {
         let context = self.client.context();
-        let must_end = &context.keepers.ends_takeovers;
+        let must_end = &context.takeovers.must_end;
         let listener = self.client.inner.takeover_listener;
         let successor = Successor { delay: self.delay, clock: &context.clock, listener };
         let granted = locks.iter().zip(&guards).map(|(lock, guard)| GrantedLock { takeover: self, lock, guard });
@@ -115,7 +115,7 @@ impl Takeover {
 
     /// Returns whether no caller will get the guards.
     fn is_abandoned(&self) -> bool {
-        self.caller.is_closed() || self.client.context().keepers.ends_takeovers.is_set()
+        self.caller.is_closed() || self.client.context().takeovers.must_end.is_set()
     }
 }
 

@@ -9,6 +9,7 @@ use super::registry::Registry;
 use super::release_limit::ReleaseLimit;
 use super::replies::Replies;
 use super::service::Service;
+use super::takeovers::Takeovers;
 use super::watch_pacer::WatchPacer;
 use crate::base::{Inbox, Process, lock};
 use crate::lifecycle::Settings;
@@ -25,6 +26,7 @@ pub(crate) struct ClientContext {
     pub(crate) clock: Clock,
     pub(crate) service: Service,
     pub(crate) keepers: Arc<Registry>,
+    pub(crate) takeovers: Takeovers,
     pub(crate) queues: Arc<LocalQueues>,
     pub(crate) admission: Arc<AdmissionControl>,
     pub(super) inbox: Arc<Inbox>,
@@ -64,6 +66,7 @@ impl ClientContext {
             settings,
             service,
             keepers: Arc::default(),
+            takeovers: Takeovers::default(),
             queues: Arc::new(LocalQueues::new(&inbox)),
             inbox,
             highest_tokens: HighestTokens::default(),

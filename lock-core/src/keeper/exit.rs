@@ -18,14 +18,12 @@ use tokio::task::yield_now;
 use tokio::time::sleep;
 
 use super::context::ClientContext;
+use super::takeovers;
 use crate::Clock;
 use crate::base::{PerProcess, lock};
 
-/// The longest time by which the exit is delayed. It takes this long when a service is unavailable.
+/// The longest time by which pending releases delay the exit. It takes this long when a service is unavailable.
 const TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Replaces `TIMEOUT` if a client has a takeover delay. Ending a takeover takes up to three consecutive calls.
-const TAKEOVER_TIMEOUT: Duration = TIMEOUT.saturating_mul(3);
 
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
@@ -69,15 +67,7 @@ fn clients() -> MutexGuard<'static, Vec<Client>> {
     lock(CLIENTS.get())
 }
 
-/// Ends the client's takeovers, and waits for its pending releases.
 pub(crate) async fn flush(context: Arc<ClientContext>) {
-    context.keepers.ends_takeovers.set();
-    wait_for_cleanups(&context).await;
-    // A takeover that has just ended has only woken its keepers.
-    wait_for_cleanups(&context).await;
-}
-
-async fn wait_for_cleanups(context: &ClientContext) {
     // The keepers of dropped guards and futures have already been woken. Let them run, so that they have begun their
     // cleanup before the loop below checks for it.
     context.inbox.flush().await;
@@ -101,17 +91,24 @@ impl Drop for Hook {
         let mut clients = clients().clone();
         // Skip the clients that are closing. `close` has already waited for them, with its own deadline.
         clients.retain(|client| !client.context.keepers.is_closing());
-        let has_takeovers = clients.iter().any(|client| client.context.settings.capabilities.takeover_delay.is_some());
-        let flushes = Vec::from_iter(clients.into_iter().map(|client| client.runtime.spawn(flush(client.context))));
-        let clock = Clock::system();
-        let deadline = clock.now() + if has_takeovers { TAKEOVER_TIMEOUT } else { TIMEOUT };
-        while clock.now() < deadline && !flushes.iter().all(|flush| flush.is_finished()) {
-            #[expect(
-                clippy::disallowed_methods,
-                reason = "parking needs thread-locals, which may be destroyed by now"
-            )]
-            thread::sleep(POLL_INTERVAL);
-        }
+        let with_delay = clients.iter().filter(|client| client.context.settings.capabilities.takeover_delay.is_some());
+        run_on(with_delay, takeovers::END_TIMEOUT, |context| async move { context.takeovers.end().await });
+        run_on(clients.iter(), TIMEOUT, flush);
+    }
+}
+
+/// Runs `task` on the runtime of each client, and blocks until all tasks have finished or `timeout` has elapsed.
+fn run_on<'a, F: Future<Output = ()> + Send + 'static>(
+    clients: impl Iterator<Item = &'a Client>,
+    timeout: Duration,
+    task: impl Fn(Arc<ClientContext>) -> F,
+) {
+    let tasks = Vec::from_iter(clients.map(|client| client.runtime.spawn(task(Arc::clone(&client.context)))));
+    let clock = Clock::system();
+    let deadline = clock.now() + timeout;
+    while clock.now() < deadline && !tasks.iter().all(|task| task.is_finished()) {
+        #[expect(clippy::disallowed_methods, reason = "parking needs thread-locals, which may be destroyed by now")]
+        thread::sleep(POLL_INTERVAL);
     }
 }
 

@@ -15,6 +15,7 @@ mod registry;
 mod release_limit;
 mod replies;
 mod service;
+mod takeovers;
 mod timer;
 mod watch;
 mod watch_pacer;

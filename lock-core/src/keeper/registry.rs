@@ -7,7 +7,6 @@ use hashbrown::HashMap;
 use tokio::sync::Notify;
 
 use super::local_queue::Ticket;
-use super::observable::Observable;
 use crate::base::lock;
 use crate::lease::Signal;
 use crate::{BootTime, LockName};
@@ -15,13 +14,10 @@ use crate::{BootTime, LockName};
 #[derive(Default)]
 pub(crate) struct Registry {
     is_closing: AtomicBool,
-    /// Set when the client closes or the process exits. No takeover may start to open a mark from then on.
-    pub(crate) ends_takeovers: Observable<bool>,
     /// The running keepers, by the numbers of their tickets.
     running: Mutex<HashMap<u64, RunningKeeper>>,
     emptied: Notify,
-    /// How many tasks the exit of the process waits for: keepers that have only a release left to do, takeovers, and
-    /// writes that close a takeover mark.
+    /// How many keepers have only a release left to do, and how many tasks are closing a takeover mark.
     cleanups: AtomicUsize,
     /// How many keepers have a lease.
     holds: AtomicUsize,
@@ -51,7 +47,7 @@ pub(super) struct Registration {
 }
 
 /// Counts one task in `Registry::cleanups`, for as long as this value exists.
-pub(crate) struct CleanupCount(Arc<Registry>);
+pub(super) struct CleanupCount(Arc<Registry>);
 
 /// Counts one lease in `Registry::holds`, for as long as this value exists.
 pub(super) struct HoldCount(Arc<Registry>);
@@ -69,7 +65,6 @@ impl Registry {
 
     /// Refuses new work, and makes all keepers finish.
     pub(crate) fn close(&self) {
-        self.ends_takeovers.set();
         self.is_closing.store(true, Ordering::SeqCst);
         self.wake_all();
     }
@@ -96,7 +91,7 @@ impl Registry {
         }
     }
 
-    pub(crate) fn count_cleanup(self: &Arc<Self>) -> CleanupCount {
+    pub(super) fn count_cleanup(self: &Arc<Self>) -> CleanupCount {
         self.cleanups.fetch_add(1, Ordering::Relaxed);
         CleanupCount(Arc::clone(self))
     }

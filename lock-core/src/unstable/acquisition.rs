@@ -2,7 +2,7 @@
 use std::time::Duration;
 
 use crate::lease::End;
-use crate::{Error, Lock, LockClientBuilder, LockGuard, LockName, LossReason, Semaphore};
+use crate::{Error, Lock, LockClient, LockClientBuilder, LockGuard, LockName, LossReason, Semaphore};
 
 /// Options for the first request of an acquisition.
 pub trait FirstAttempt {
@@ -54,6 +54,12 @@ pub fn wait_error(lock: &Lock) -> Option<Error> {
 pub fn on_takeover(mut builder: LockClientBuilder, listener: fn(&LockName, Duration)) -> LockClientBuilder {
     builder.takeover_listener = listener;
     builder
+}
+
+/// Ends the client's takeovers, as [`LockClient::close`] does, and waits up to 10 s for those that are opening a mark.
+/// The deadline of a following `close` then has to cover only the releases. This needs a tokio runtime.
+pub async fn end_takeovers(client: &LockClient) {
+    client.context().takeovers.end().await;
 }
 
 /// Makes the client extend each lease earlier, by the stop margin.

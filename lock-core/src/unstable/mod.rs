@@ -20,7 +20,7 @@ pub mod migration {
     };
 }
 
-pub use self::acquisition::{FirstAttempt, drop_as_lost, on_takeover, wait_error, with_stop_margin};
+pub use self::acquisition::{FirstAttempt, drop_as_lost, end_takeovers, on_takeover, wait_error, with_stop_margin};
 pub use self::connect::{check_with_retries, quick_preflight, resolved_options};
 pub use self::url::{set_hosts, show_role, without_client_options};
 pub use self::watermarks::{TakeoverStatus, check_watermarks, takeover_status};
