@@ -41,8 +41,8 @@ pub(crate) fn register(tests: &mut Tests) {
     let round_trip = Duration::from_millis(200);
     tests.on_each_with(leaving::a_return_while_the_mark_is_opened_closes_it, round_trip).on_servers().in_ci(&[Redis]);
     tests.on_each_with(leaving::a_signal_while_the_mark_is_opened_closes_it, round_trip).on_servers().in_ci(&[Redis]);
-    // The opening alone takes most of the time that lockctl allows for its releases.
-    tests.on_each_with(leaving::a_signal_while_the_mark_is_opened_closes_it, round_trip * 8).only(&[Redis]);
+    // The opening and the release together take longer than lockctl allows for its releases.
+    tests.on_each_with(leaving::a_signal_while_the_mark_is_opened_closes_it, round_trip * 5).only(&[Redis]);
 }
 
 async fn connect(config: Value) -> LockClient {
