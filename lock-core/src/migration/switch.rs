@@ -170,7 +170,8 @@ impl Migration {
         }
         let from = if is_back { Side::New } else { Side::Old };
         let to = from.other();
-        let names = if skips_copy { Vec::new() } else { watermarks::copy(&self.clients, from).await? };
+        let names =
+            if skips_copy { Vec::new() } else { watermarks::copy(&self.clients, from, record.active()).await? };
         if record.active() == from {
             let mut offset = offset_between(record.token(guards[from].token())?, guards[to].token())?;
             // A later migration from this service will have this offset in the name of its record. Skip the offsets

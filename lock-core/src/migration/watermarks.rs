@@ -15,10 +15,16 @@ const CONCURRENT_COPIES: usize = 32;
 const CLOSE_TIME: Duration = Duration::from_secs(1);
 
 /// Copies the watermarks of the service `from`, and returns their names.
-pub(super) async fn copy(clients: &Clients, from: Side) -> Result<Vec<LockName>> {
+///
+/// Takeover marks are copied only while `from` is the `active` service. After the switch, clients may use only the
+/// other service, so an open mark on `from` may have been waited out since.
+pub(super) async fn copy(clients: &Clients, from: Side, active: Side) -> Result<Vec<LockName>> {
     let mut names = clients[from].list_watermarks().await.map_err(|error| error.in_context(from.role()))?;
     // Each namespace has its own migration.
     names.retain(|name| !is_in_namespace(name));
+    if from != active {
+        names.retain(|name| !mark::is_mark(name));
+    }
     let copies = stream::iter(&names).map(async |name| {
         let watermark = Watermark { clients, name };
         if mark::is_mark(name) { watermark.copy_mark(from).await } else { watermark.copy(from).await }

@@ -12,9 +12,13 @@ const MARK: &str = "@takeover:a";
 /// Returns services whose marks of the lock `a` have these values.
 async fn with_marks(old: u64, new: u64) -> Services {
     let services = Services::new().await;
+    set_marks(&services, old, new).await;
+    services
+}
+
+async fn set_marks(services: &Services, old: u64, new: u64) {
     services.old.raise_watermark(&name(MARK), old).await.unwrap();
     services.new.raise_watermark(&name(MARK), new).await.unwrap();
-    services
 }
 
 fn migrating(services: &Services) -> LockClient {
@@ -62,10 +66,21 @@ async fn a_switch_in_either_direction_keeps_an_open_mark() {
             services.switch().await;
             assert_takes(seconds, only_on(&services, Side::New).lock("a").run(async |_| ())).await;
 
-            let services = with_marks(old, new).await;
+            let services = Services::new().await;
+            services.switch().await;
+            set_marks(&services, old, new).await;
             services.operator().switch(BACK, COPY_WATERMARKS).await.unwrap();
             assert_takes(seconds, only_on(&services, Side::Old).lock("a").run(async |_| ())).await;
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeated_switch_does_not_reopen_a_mark() {
+    let services = with_marks(1310, 0).await;
+    for seconds in [10, 0] {
+        services.switch().await;
+        assert_takes(seconds, only_on(&services, Side::New).lock("a").run(async |_| ())).await;
     }
 }
 
