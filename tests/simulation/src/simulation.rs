@@ -60,7 +60,7 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed::new(Near, 24_236),                    // no retry after half a TTL
     Seed::new(Near, 74_517),                    // close forgets a lock
     Seed::new(Near, 7_869_938_259_501_926_534), // close overlooks a longer grant
-    Seed::new(Near, 6_832_326_700_928_846_067), // a slot stays free while the gate changes hands
+    Seed::new(Near, 6_832_326_700_928_846_067), // a slot stays free behind waiters with one permit
     Seed::new(Record, 3116),                    // an extension waits for a dead connection
     Seed::new(Far, 1762),                       // an overtaken response prolongs the lease
     Seed::new(Crowd, 131),                      // other readers make a reader lose its lease
