@@ -102,6 +102,9 @@ pub(super) async fn a_migration_keeps_an_open_mark(kind: Kind) {
     shell.expect(r#"lockctl run --url "$1" job true"#, &old.url(), 0, "").await;
     shell.expect("lockctl migrate switch --config both.json > new.toml", "", 0, "").await;
     shell.expect("lockctl run -n --config new.toml job true", "", 0, "did not release it").await;
+    assert_eq!(shell.run("lockctl run -n --config new.toml job true", "").await, (0, String::new()));
+    // The old service's copy is still open, and looks like that of a holder that has only the old URL.
+    shell.expect("lockctl run -n --config both.json job true", "", 0, "did not release it").await;
     assert_eq!(shell.run("lockctl run -n --config both.json job true", "").await, (0, String::new()));
 }
 
