@@ -53,8 +53,7 @@ pub(crate) async fn take_over(locks: &[Lock], guards: Vec<LockGuard>, attempts: 
     set_in_takeover(&guards, true);
     let count = context.takeovers.count();
     client.inner.background.spawn(Box::pin(async move {
-        let result = takeover.run(&locks, guards).await;
-        let _ = takeover.caller.send(result);
+        takeover.run(&locks, guards).await;
         drop(count);
     }))?;
     match result.await.unwrap_or_else(|_| Err(gone())) {
@@ -82,16 +81,26 @@ struct Takeover {
 }
 
 impl Takeover {
+    /// Completes the takeover, and sends `guards` to the caller or drops them.
+    async fn run(self, locks: &[Lock], guards: Vec<LockGuard>) {
+        let completed = self.complete(locks, &guards).await;
+        // This precedes the check below, so that either the keepers or that check see a concurrent `close`.
+        set_in_takeover(&guards, false);
+        let must_end = self.client.context().takeovers.must_end.is_set();
+        let result = if must_end { Err(ended()) } else { completed };
+        let _ = self.caller.send(result.map(|()| guards));
+    }
+
     /// Waits for the previous holders of all `locks`, opens their marks, and applies each lock's hold options.
     ///
     /// `close` and the exit of the process end the wait, but not the opening. A mark may be closed only after its grant
     /// has been confirmed, so an interrupted opening would leave it open.
-    async fn run(&self, locks: &[Lock], guards: Vec<LockGuard>) -> Result<Vec<LockGuard>> {
+    async fn complete(&self, locks: &[Lock], guards: &[LockGuard]) -> Result<()> {
         let context = self.client.context();
         let must_end = &context.takeovers.must_end;
         let listener = self.client.inner.takeover_listener;
         let successor = Successor { delay: self.delay, clock: &context.clock, listener };
-        let granted = locks.iter().zip(&guards).map(|(lock, guard)| GrantedLock { takeover: self, lock, guard });
+        let granted = locks.iter().zip(guards).map(|(lock, guard)| GrantedLock { takeover: self, lock, guard });
         let granted = Vec::from_iter(granted);
 
         let wait = || try_join_all(granted.iter().map(|lock| successor.wait_for_predecessor(lock)));
@@ -107,10 +116,7 @@ impl Takeover {
             result?;
         }
         join_all(granted.iter().map(|granted| granted.guard.set_hold_options(granted.lock.options.hold))).await;
-
-        // In this order, either the keepers or this check see a concurrent `close`.
-        set_in_takeover(&guards, false);
-        if must_end.is_set() { Err(ended()) } else { Ok(guards) }
+        Ok(())
     }
 
     /// Returns whether no caller will get the guards.

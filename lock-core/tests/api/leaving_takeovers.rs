@@ -87,6 +87,19 @@ async fn a_takeover_that_outlasts_close_returns_no_guard() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn closing_during_an_outage_of_the_opening_is_reported_as_closed() {
+    let service = TestLocks::new();
+    let locks = client(&service);
+    service.hang(Op::RaiseWatermark);
+    let close = async {
+        sleep(SECOND).await;
+        locks.close(SECOND).await
+    };
+    let (acquired, _) = tokio::join!(locks.lock("a").acquire(), close);
+    assert_eq!(acquired.unwrap_err().kind(), ErrorKind::Closed);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_host_that_skips_a_run_and_closes_does_not_delay_the_next() {
     for length in steps() {
         let service = distant_service();
