@@ -120,7 +120,8 @@ impl RemoteState {
             // A backend that combines several services returns the shortest of their TTLs. One of those services may
             // therefore keep the grant for the whole requested TTL.
             Ok(Extension::Extended { ttl, .. }) => self.raise_expiry(now, capabilities, requested.max(*ttl)),
-            Ok(Extension::Lost) => {}
+            // Such a backend also reports a loss on one service, while another one has extended its grant.
+            Ok(Extension::Lost) => self.raise_expiry(now, capabilities, requested),
             Err(error) => {
                 self.raise_expiry(now, capabilities, if error.had_no_effect() { Duration::ZERO } else { requested });
                 self.on_error(error);

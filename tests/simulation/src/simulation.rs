@@ -55,18 +55,19 @@ use self::trace::Events;
 /// Each of these seeds has found a rare bug, which its comment describes. `scripts/test-mutants` reintroduces each bug,
 /// and checks that the seed still finds it.
 const KEPT_SEEDS: &[Seed] = &[
-    Seed::new(Near, 169),                       // no release after a panic
-    Seed::new(Near, 2736),                      // a timeout is reported as an outage
-    Seed::new(Near, 24_236),                    // no retry after half a TTL
-    Seed::new(Near, 74_517),                    // close forgets a lock
-    Seed::new(Near, 7_869_938_259_501_926_534), // close overlooks a longer grant
-    Seed::new(Near, 6_832_326_700_928_846_067), // a slot stays free behind waiters with one permit
-    Seed::new(Record, 3116),                    // an extension waits for a dead connection
-    Seed::new(Far, 1762),                       // an overtaken response prolongs the lease
-    Seed::new(Crowd, 131),                      // other readers make a reader lose its lease
-    Seed::new(Crowd, 142),                      // writers overtake a writer
-    Seed::new(Crowd, 1477),                     // a crashed waiter keeps its turn
-    Seed::new(Takeover, 41_201),                // a timeout after an interrupted takeover is reported as an outage
+    Seed::new(Near, 169),                           // no release after a panic
+    Seed::new(Near, 2736),                          // a timeout is reported as an outage
+    Seed::new(Near, 24_236),                        // no retry after half a TTL
+    Seed::new(Near, 74_517),                        // close forgets a lock
+    Seed::new(Near, 7_869_938_259_501_926_534),     // close overlooks a longer grant
+    Seed::new(Near, 6_832_326_700_928_846_067),     // a slot stays free behind waiters with one permit
+    Seed::new(Record, 3116),                        // an extension waits for a dead connection
+    Seed::new(Far, 1762),                           // an overtaken response prolongs the lease
+    Seed::new(Crowd, 131),                          // other readers make a reader lose its lease
+    Seed::new(Crowd, 142),                          // writers overtake a writer
+    Seed::new(Crowd, 1477),                         // a crashed waiter keeps its turn
+    Seed::new(Takeover, 41_201),                    // an interrupted takeover reports a timeout as an outage
+    Seed::new(Takeover, 5_424_495_186_470_902_996), // close overlooks a grant on the other service
 ];
 
 #[test]
