@@ -6,10 +6,10 @@ pub use lock_config::{LockConfig, Schemes, connect, connect_blocking};
 #[doc(inline)]
 pub use lock_core::{
     About, Address, BootTime, Capabilities, Clock, Credentials, CredentialsProvider, Election, Error, ErrorKind,
-    ExpiryClock, Fencing, FencingToken, Finding, Holder, Leader, Lease, LeaseSet, LeaseState, Level, Lock, LockClient,
-    LockClientBuilder, LockGuard, LockName, LockSet, LockUrl, LossReason, Lost, MemoryBackend, Mode, MultiLock,
-    Observer, Order, OwnerId, Password, PeriodicJob, Permit, Release, Restart, Result, Scope, Secret, Semaphore, Tls,
-    TtlChange, TtlPer, Watching,
+    ExpiryClock, Fencing, FencingToken, Finding, Finished, Holder, Leader, Lease, LeaseSet, LeaseState, Level, Lock,
+    LockClient, LockClientBuilder, LockGuard, LockName, LockSet, LockUrl, LossReason, Lost, MemoryBackend, Mode,
+    MultiLock, Observer, Order, OwnerId, Password, PeriodicJob, Permit, Release, Restart, Result, Scope, Secret,
+    Semaphore, Tls, TtlChange, TtlPer, Watching,
 };
 #[cfg(feature = "test-util")]
 #[doc(inline)]

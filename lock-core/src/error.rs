@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io, iter};
 
+use crate::LossReason;
 use crate::base::with_causes;
 
 /// A result with this crate's [`Error`].
@@ -29,6 +30,8 @@ struct Details {
     without_effect: bool,
     /// Whether the error is marked as not short-lived: a retry within seconds is unlikely to help.
     is_lasting: bool,
+    loss_reason: Option<LossReason>,
+    body_completed: bool,
     #[source]
     source: Option<Source>,
 }
@@ -54,7 +57,7 @@ impl Deref for Source {
 pub enum ErrorKind {
     /// The wait timed out while another owner held the lock.
     Timeout,
-    /// The lease ended before its holder released it.
+    /// The lease ended before its holder released it. See [`Error::loss_reason`] and [`Error::body_completed`].
     Lost,
     /// The service did not respond, or reported that it is temporarily unavailable. The call may have taken effect,
     /// unless [`had_no_effect`](Error::had_no_effect) returns `true`.
@@ -68,7 +71,8 @@ pub enum ErrorKind {
     InvalidName,
     /// A setting, URL, option or duration is invalid.
     InvalidConfig,
-    /// The client was closed, its runtime was shut down, or this process is a fork of the one that created it.
+    /// The client was closed or is draining, its runtime was shut down, or this process is a fork of the one that
+    /// created it.
     Closed,
     /// The service granted a fencing token that is not greater than a token that the client has already seen. The
     /// service may have lost data or been restored from a backup. The client releases that grant.
@@ -105,8 +109,24 @@ impl Error {
             may_recover_earlier: false,
             without_effect,
             is_lasting: false,
+            loss_reason: None,
+            body_completed: false,
             source: None,
         }))
+    }
+
+    /// Returns a `Lost` error. `reason` is `None` if the holder has released the lease itself.
+    pub(crate) fn lost(reason: Option<LossReason>, message: String) -> Self {
+        let mut error = Self::new(ErrorKind::Lost, message);
+        error.0.loss_reason = reason;
+        error
+    }
+
+    /// Records that the body under the lock had returned before this error.
+    #[must_use]
+    pub(crate) fn after_body(mut self) -> Self {
+        self.0.body_completed = true;
+        self.followed_by("; ", "the work had completed")
     }
 
     /// Returns an `Unavailable` error that summarizes `causes`, the errors of several servers. The summary is
@@ -212,6 +232,36 @@ impl Error {
     /// Returns the error's kind.
     pub fn kind(&self) -> ErrorKind {
         self.0.kind
+    }
+
+    /// Returns why the lock was lost, for a [`Lost`](ErrorKind::Lost) error. Returns `None` for other kinds, and for a
+    /// call on a guard that its holder had already released.
+    pub fn loss_reason(&self) -> Option<LossReason> {
+        self.0.loss_reason
+    }
+
+    /// Returns whether the body of [`run`](crate::Lock::run) had returned before this error. If so, its effects have
+    /// happened, and a retry would repeat them. The same applies to the work of a periodic job.
+    ///
+    /// `false` does not mean that nothing happened: a loss can stop a body whose commit is in flight. It is always
+    /// `false` for a method without a body, such as [`finish`](crate::LockGuard::finish).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> lock_core::Result<()> {
+    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
+    /// # async fn send_report() {}
+    /// match locks.lock("report").run(|_lease| send_report()).await {
+    ///     Err(error) if error.body_completed() => println!("sent, but possibly not under the lock: {error}"),
+    ///     result => result?,
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn body_completed(&self) -> bool {
+        self.0.body_completed
     }
 
     /// Returns whether the same call may succeed later without any change: `true` for

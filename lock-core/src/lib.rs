@@ -75,7 +75,7 @@
 // - `telemetry` has the log events and the metrics.
 // - `backend` has the trait that a service's crate implements, and its contract.
 // - `url` parses the address of a service and its options.
-// - `clock`, `loss_reason`, `name`, `owner`, `token` and `error` define the basic public types.
+// - `clock`, `name`, `owner`, `token`, `error` and `loss_reason` define the basic public types.
 // - `base` has general helpers.
 mod backend;
 mod base;
@@ -110,7 +110,7 @@ pub use backend::{
     Level, MemoryBackend, Mode, Notice, Order, Page, Place, Release, Restart, Scope, Timeouts, TtlChange, TtlPer,
     Watching, Weakness, contract, report_progress,
 };
-pub use client::{Lock, LockClient, LockClientBuilder, LockGuard};
+pub use client::{Finished, Lock, LockClient, LockClientBuilder, LockGuard};
 pub use clock::{BootTime, Clock};
 pub use error::{Error, ErrorKind, Result};
 pub use lease::{Lease, LeaseState, Lost};

@@ -186,7 +186,7 @@ impl Lock {
     /// Checks that the lock can be requested, and returns its name.
     pub(crate) fn check(&self) -> Result<LockName> {
         let name = self.valid_name()?;
-        self.client.context().check_open()?;
+        self.client.context().check_may_acquire()?;
         self.check_options()?;
         Ok(name)
     }
@@ -202,7 +202,7 @@ impl Lock {
     fn spawn_keeper(&self, attempts: Attempts, ticket: Option<Ticket>) -> Result<Option<oneshot::Receiver<Outcome>>> {
         let name = self.valid_name()?;
         let context = Arc::clone(self.client.context());
-        context.check_open()?;
+        context.check_may_acquire()?;
         let mode = self.options.mode;
         if attempts == Attempts::UnlessHeldLocally && context.queues.is_held_against(&name, mode) {
             return Ok(None);

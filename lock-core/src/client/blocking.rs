@@ -143,6 +143,16 @@ impl LockClient {
         preflight_blocking => preflight() -> Vec<Finding>;
     }
 
+    /// Blocks until [`drain`](Self::drain) completes. It works outside a tokio runtime, in `spawn_blocking` and in
+    /// `block_in_place`.
+    ///
+    /// # Errors
+    ///
+    /// [`Unsupported`](ErrorKind::Unsupported) in async code. The client then still accepts acquisitions.
+    pub fn drain_blocking(&self, deadline: Duration) -> Result<Vec<LockName>> {
+        block_on(self.drain(deadline))
+    }
+
     /// Blocks until [`close`](Self::close) completes. It works outside a tokio runtime, in `spawn_blocking` and in
     /// `block_in_place`.
     ///

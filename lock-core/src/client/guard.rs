@@ -13,7 +13,13 @@ use crate::{
     Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, Lost, Mode, OwnerId, Release, Result, TtlChange,
 };
 
-/// A held lock. [`finish`](Self::finish) releases it and reports a loss. Dropping it releases it in the background.
+/// A held lock. [`spawn`](Self::spawn) runs work under it, and [`finish`](Self::finish) releases it and reports a loss.
+/// Dropping it releases it in the background.
+///
+/// **Commit, then release.** A request that was already sent can arrive after the release, while the next holder is
+/// working. That happens if a future is dropped while it owns a guard and waits for a `COMMIT`, as a request handler is
+/// when its caller disconnects. `spawn` prevents it. If the lock is lost instead, only a fence or an idempotency key
+/// protects against such a request.
 ///
 /// The guard dereferences to its [`Lease`], which provides the fencing [token](Lease::token), whether the lock
 /// [is held](Lease::is_held), and the [remaining](Lease::remaining) time.
@@ -30,7 +36,7 @@ use crate::{
 /// guards. It first waits up to 10 s for a [takeover](crate::LockClientBuilder::takeover_delay) that is about to
 /// complete. The process does not wait for a release that `min_hold` delays, or for a client [on your
 /// runtime](crate::LockClientBuilder::on_runtime). To release the locks reliably on every platform, call
-/// [`LockClient::close`](crate::LockClient::close).
+/// [`LockClient::drain`](crate::LockClient::drain).
 ///
 /// # Examples
 ///
@@ -50,13 +56,13 @@ use crate::{
 pub struct LockGuard {
     lease: Arc<Lease>,
     pub(super) context: Arc<ClientContext>,
-    /// Set once a release was requested. `drop` then skips its check of the process ID, which is a system call.
-    was_released: AtomicBool,
+    /// Set once a release was requested, or the lease was left to expire. `drop` then does nothing.
+    is_settled: AtomicBool,
 }
 
 impl LockGuard {
     pub(super) fn new(lease: PendingLease, context: Arc<ClientContext>) -> Self {
-        Self { lease: lease.into_lease(), context, was_released: AtomicBool::new(false) }
+        Self { lease: lease.into_lease(), context, is_settled: AtomicBool::new(false) }
     }
 
     /// Records that the application has the guard. Fails if the lease has ended since the grant.
@@ -211,6 +217,16 @@ impl LockGuard {
         }
     }
 
+    /// Stops extending the lease, and leaves the lock held until the lease expires.
+    pub(super) fn let_expire(self) {
+        self.is_settled.store(true, Ordering::Relaxed);
+        if self.context.is_same_process() {
+            let options = HoldOptions { auto_extend: false, ..HoldOptions::default() };
+            let (sender, _) = oneshot::channel();
+            self.lease.commands.send(Command::SetOptions { options, _done: sender });
+        }
+    }
+
     async fn request_extension(&self, ttl: Duration) -> Result<()> {
         let (reply, response) = oneshot::channel();
         // If the keeper has ended, `send` drops `reply`, so the wait below fails immediately.
@@ -219,6 +235,9 @@ impl LockGuard {
     }
 
     /// Releases the lock, and checks that the lease lasted until then. Use it at the end of the protected work.
+    ///
+    /// **An error does not undo the work**, so do not pass it to a caller that retries. [`spawn`](Self::spawn) returns
+    /// no error for work that has completed.
     ///
     /// With [`min_hold`](crate::Lock::min_hold), this method waits until that time has elapsed. It is not an error if
     /// the lease expires during that wait. It is an error if the service no longer has the grant, since the grant may
@@ -258,7 +277,7 @@ impl LockGuard {
     }
 
     pub(crate) fn check_not_lost(&self) -> Result<()> {
-        if self.lease.loss().is_some() || self.lease.was_gone_at_release() { Err(self.ended_error()) } else { Ok(()) }
+        if self.lease.known_loss().is_some() { Err(self.ended_error()) } else { Ok(()) }
     }
 
     /// Releases the lock, and waits for the service's response. **It also succeeds if the lock was lost**: to detect
@@ -299,22 +318,25 @@ impl LockGuard {
         self.start_release().await
     }
 
-    /// Releases the locks concurrently. All releases start with the first poll.
-    pub(crate) async fn release_all(guards: &[Self]) -> Vec<Result<Release>> {
+    /// Starts the releases of all locks immediately, and returns a future for their results.
+    pub(crate) fn release_all(guards: &[Self]) -> impl Future<Output = Vec<Result<Release>>> + Send + use<> {
         let started = Vec::from_iter(guards.iter().map(Self::start_release));
-        let mut outcomes = Vec::new();
-        for release in started {
-            outcomes.push(release.await);
+        async move {
+            let mut outcomes = Vec::new();
+            for release in started {
+                outcomes.push(release.await);
+            }
+            outcomes
         }
-        outcomes
     }
 
     /// Starts the release immediately, and returns a future for its result.
-    fn start_release(&self) -> impl Future<Output = Result<Release>> {
+    fn start_release(&self) -> impl Future<Output = Result<Release>> + Send + use<> {
         let requested = self.request_release();
+        let lease = self.lease();
         async move {
             match requested? {
-                Some(response) => response.await.unwrap_or_else(|_| self.lease.release()),
+                Some(response) => response.await.unwrap_or_else(|_| lease.release()),
                 None => Ok(Release::NotHeld),
             }
         }
@@ -328,7 +350,7 @@ impl LockGuard {
         // caller waits for the response.
         let (reply, response) = oneshot::channel();
         let is_queued = self.lease.commands.push(Command::Release { reply });
-        self.was_released.store(true, Ordering::Relaxed);
+        self.is_settled.store(true, Ordering::Relaxed);
         let loss = self.lease.end(End::Released);
         if loss.is_some() {
             return Ok(None);
@@ -353,7 +375,7 @@ impl Deref for LockGuard {
 impl Drop for LockGuard {
     fn drop(&mut self) {
         // Do nothing in a forked process: it has no keeper to notify, and the lease's mutexes may be locked there.
-        if !*self.was_released.get_mut() && self.context.is_same_process() {
+        if !*self.is_settled.get_mut() && self.context.is_same_process() {
             // End the lease here and not in the keeper, so that the lease never counts as held after the drop.
             self.lease.end(End::Released);
         }

@@ -8,6 +8,8 @@ mod guard;
 mod lock;
 mod options;
 mod run;
+mod shutdown;
+mod spawn;
 mod takeover;
 mod task;
 mod watermarks;
@@ -15,7 +17,6 @@ mod watermarks;
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::keeper::{Background, ClientContext};
 use crate::takeover::successor::Listener;
@@ -29,6 +30,8 @@ pub use self::guard::LockGuard;
 pub use self::lock::Lock;
 pub(crate) use self::options::{LABEL_MAX, LockOptions};
 pub(crate) use self::run::run_under;
+pub use self::spawn::Finished;
+pub(crate) use self::spawn::spawn_under;
 pub(crate) use self::takeover::{take_over, with_takeover};
 
 /// Which preflight checks to run.
@@ -40,8 +43,8 @@ pub(crate) enum Checks {
 
 /// A client for one lock service. It is cheap to clone, and clones share the same state.
 ///
-/// Guards keep working after their client is dropped. Call [`close`](Self::close) before the program exits, to release
-/// all locks and to learn which releases failed.
+/// Guards keep working after their client is dropped. Call [`drain`](Self::drain) before the program exits, to wait for
+/// the work under its locks and to learn which of them are not released.
 ///
 /// # Examples
 ///
@@ -218,51 +221,6 @@ impl LockClient {
             Ok(findings)
         })
         .await
-    }
-
-    /// Closes the client and releases its locks.
-    ///
-    /// New calls and pending acquisitions fail. Held leases are marked as lost and released, regardless of
-    /// [`min_hold`](Lock::min_hold). Returns the names of the locks that could not be released within `deadline`. Those
-    /// locks expire after their TTL.
-    ///
-    /// Call it again to wait for the remaining releases. In a forked process it does nothing.
-    ///
-    /// # Cancel safety
-    ///
-    /// The client closes even if the future is dropped after its first poll.
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// use std::time::Duration;
-    ///
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> lock_core::Result<()> {
-    /// # let locks = lock_core::LockClient::new(lock_core::MemoryBackend::new());
-    /// let guard = locks.lock("report").await?;
-    /// for name in locks.close(Duration::from_secs(5)).await {
-    ///     eprintln!("{name} stays locked until its TTL expires");
-    /// }
-    /// assert!(!guard.is_held());
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn close(&self, deadline: Duration) -> impl Future<Output = Vec<LockName>> + Send + use<> {
-        let client = self.clone();
-        async move {
-            let context = client.context();
-            if !context.is_same_process() {
-                return Vec::new();
-            }
-            context.takeovers.must_end.set();
-            context.keepers.close();
-            if let Some(ended) = client.inner.background.stop(deadline) {
-                // An error means that the runtime has shut down.
-                let _ = ended.await;
-            }
-            context.keepers.unreleased(context.clock.now())
-        }
     }
 
     /// Describes a piece of state that an idle client should have cleaned up, or returns `None` if there is none. The

@@ -1,16 +1,20 @@
 //! Runs a closure under a lock.
-use std::any::Any;
 use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::pin::{Pin, pin};
-use std::slice;
 use std::sync::Arc;
 use std::task::Poll;
+use std::{slice, thread};
 
-use crate::{Lease, Lock, LockGuard, LossReason, Result};
+use futures_util::FutureExt;
+
+use crate::{Error, Lease, Lock, LockGuard, LossReason, Result};
 
 impl Lock {
     /// Acquires the lock, runs `body`, and releases the lock. If the lock is lost, the body's future is dropped.
+    ///
+    /// **In code that can be cancelled, such as a request handler, use [`LockGuard::spawn`] instead.** Commit inside
+    /// the body: a transaction or a future that the body returns continues after the release.
     ///
     /// If the body finishes under a valid lease, its value is returned even if the release fails. If it panics, the
     /// lock is released and the panic resumes. With [`min_hold`](Self::min_hold), the value is returned, or the panic
@@ -19,11 +23,14 @@ impl Lock {
     /// # Errors
     ///
     /// [`Lost`](crate::ErrorKind::Lost) if the lease ended before the body finished. Without `min_hold`, that includes
-    /// a loss that only the release reveals. Otherwise as for [`acquire`](Self::acquire).
+    /// a loss that only the release reveals. The body may have completed all the same, so check
+    /// [`body_completed`](Error::body_completed) before a retry. Otherwise as for [`acquire`](Self::acquire).
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future drops the body and releases the lock in the background.
+    /// Dropping the future drops the body and releases the lock in the background. **A request that the body has
+    /// already sent can arrive after the release**, while the next holder is working. Only a fence or an idempotency
+    /// key protects against such a request.
     ///
     /// # Examples
     ///
@@ -50,12 +57,6 @@ impl Lock {
     }
 }
 
-/// How a body has ended.
-enum Finished<T> {
-    Returned(T),
-    Panicked(Box<dyn Any + Send>),
-}
-
 /// Runs `body` while all `guards` are held, and then releases them. If a lock is lost before the body finishes, this
 /// returns an error without releasing the guards, and the caller has to drop them.
 pub(crate) async fn run_under<B: Future>(
@@ -63,30 +64,18 @@ pub(crate) async fn run_under<B: Future>(
     delays_release: bool,
     body: impl FnOnce() -> B,
 ) -> Result<B::Output> {
-    let finished = {
-        let mut body = pin!(body());
-        let mut losses = Vec::from_iter(guards.iter().map(LockGuard::lost));
-        poll_fn(|cx| {
-            if let Some(index) = losses.iter_mut().position(|loss| Pin::new(loss).poll(cx).is_ready()) {
-                return Poll::Ready(Err(guards[index].ended_error()));
-            }
-            match catch_unwind(AssertUnwindSafe(|| body.as_mut().poll(cx))) {
-                Ok(Poll::Pending) => Poll::Pending,
-                Ok(Poll::Ready(value)) => match guards.iter().try_for_each(LockGuard::check_not_lost) {
-                    Ok(()) => Poll::Ready(Ok(Finished::Returned(value))),
-                    Err(error) => Poll::Ready(Err(error)),
-                },
-                Err(panic) => Poll::Ready(Ok(Finished::Panicked(panic))),
-            }
-        })
-        .await?
+    let output = {
+        let body = pin!(body());
+        let output = until_lost(guards, body).await?;
+        // This check precedes the body's destructor, during which a loss no longer counts.
+        if output.is_ok() {
+            guards.iter().try_for_each(LockGuard::check_not_lost).map_err(Error::after_body)?;
+        }
+        output
     };
     // Ignore the results: the work is done, and a failed release is logged and retried in the background.
     LockGuard::release_all(guards).await;
-    let value = match finished {
-        Finished::Returned(value) => value,
-        Finished::Panicked(panic) => resume_unwind(panic),
-    };
+    let value = output.unwrap_or_else(|panic| resume_unwind(panic));
     for guard in guards {
         // The client may have noticed a loss after the `check_not_lost` above and before the start of the release. Such
         // a loss counts only if the grant was gone, because that may have happened while the body ran. Any other kind
@@ -95,8 +84,22 @@ pub(crate) async fn run_under<B: Future>(
         // The release itself may also find the grant gone. That does not count if `min_hold` delayed the release, since
         // the grant may then have been lost after the end of the body.
         if was_gone_before_release || (!delays_release && guard.was_gone_at_release()) {
-            return Err(guard.ended_error());
+            return Err(guard.ended_error().after_body());
         }
     }
     Ok(value)
+}
+
+/// Polls `body`, and returns its value or its panic. Fails if one of the locks is lost first.
+pub(super) async fn until_lost<B: Future>(
+    guards: &[LockGuard],
+    body: Pin<&mut B>,
+) -> Result<thread::Result<B::Output>> {
+    let mut body = AssertUnwindSafe(body).catch_unwind();
+    let mut losses = Vec::from_iter(guards.iter().map(LockGuard::lost));
+    poll_fn(|cx| match losses.iter_mut().position(|loss| loss.poll_unpin(cx).is_ready()) {
+        Some(index) => Poll::Ready(Err(guards[index].ended_error())),
+        None => body.poll_unpin(cx).map(Ok),
+    })
+    .await
 }

@@ -58,7 +58,7 @@ pub(crate) async fn take_over(locks: &[Lock], guards: Vec<LockGuard>, attempts: 
     }))?;
     match result.await.unwrap_or_else(|_| Err(gone())) {
         Err(error) if error.kind() == ErrorKind::Lost && context.clock.now() >= deadline => {
-            context.check_open()?;
+            context.check_may_acquire()?;
             Err(Error::new(ErrorKind::Unavailable, format!("the takeover was interrupted: {error}")))
         }
         result => result,
@@ -126,7 +126,7 @@ impl Takeover {
 }
 
 fn ended() -> Error {
-    Error::new(ErrorKind::Closed, "the client was closed during a takeover, or the process is exiting")
+    Error::new(ErrorKind::Closed, "the client was closed or drained during a takeover, or the process is exiting")
 }
 
 /// A lock that its caller may not use yet.

@@ -1,3 +1,4 @@
+use std::cell::Cell;
 use std::fmt;
 use std::future::Future;
 use std::sync::{Arc, Mutex, mpsc};
@@ -11,6 +12,16 @@ use super::exit;
 use super::observable::Observable;
 use crate::base::{Task, lock};
 use crate::{Error, ErrorKind, Result};
+
+thread_local! {
+    static IS_CLIENT_THREAD: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Returns whether this is the dedicated thread of any client, or a blocking thread of its runtime. A backend or a
+/// credentials provider runs there.
+pub(crate) fn is_client_thread() -> bool {
+    IS_CLIENT_THREAD.get()
+}
 
 /// Where the keepers of a client and the connections of its backend run.
 ///
@@ -85,9 +96,11 @@ impl Background {
         let context = Arc::clone(&self.context);
         let builder = std::thread::Builder::new().name("lock-client".to_owned());
         let thread = builder.spawn(move || {
+            let mark_thread = || IS_CLIENT_THREAD.set(true);
+            mark_thread();
             // Build the runtime on the new thread. If the caller built it and the thread failed to start, the caller
             // would have to drop the unused runtime, which is not allowed inside another runtime.
-            let runtime = match Builder::new_current_thread().enable_all().build() {
+            let runtime = match Builder::new_current_thread().enable_all().on_thread_start(mark_thread).build() {
                 Ok(runtime) => runtime,
                 Err(error) => {
                     // This cannot fail, since the receiver is waiting.

@@ -104,6 +104,21 @@ impl ClientContext {
         Ok(())
     }
 
+    /// Fails with `Closed` if no acquisition may start.
+    pub(crate) fn check_may_acquire(&self) -> Result<()> {
+        self.check_open()?;
+        if self.keepers.is_draining() { Err(draining()) } else { Ok(()) }
+    }
+
+    /// Runs a `wait` that precedes an acquisition. Fails with `Closed` as soon as the client is draining.
+    pub(crate) async fn unless_draining<T>(&self, wait: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            biased;
+            () = self.keepers.wait_until_draining() => Err(draining()),
+            result = wait => result,
+        }
+    }
+
     /// Fails with `Unavailable` if too many calls are waiting for admission. `deadline` is `None` for a single attempt.
     pub(crate) fn check_backlog(&self, name: &LockName, deadline: Option<BootTime>, metrics: &Metrics) -> Result<()> {
         let Some(full_for) = self.admission.backlog.full_for(&self.clock) else { return Ok(()) };
@@ -151,6 +166,11 @@ impl ClientContext {
         self.replies.send_later(sender, value);
         true
     }
+}
+
+/// Returns the error for an acquisition that a drain has refused.
+pub(super) fn draining() -> Error {
+    Error::new(ErrorKind::Closed, "the client is draining, and accepts no more acquisitions")
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::admission::Slot;
-use super::context::ClientContext;
+use super::context::{ClientContext, draining};
 use super::local_queue::{Position, Ticket};
 use super::outcome::{HeldLease, Outcome, log_release, log_waiting, outcome_of, record};
 use super::registry::Registration;
@@ -196,6 +196,10 @@ impl Driver {
         let position = if is_between_attempts { self.ticket.position() } else { Position::default() };
         // Forget a caller that has stopped waiting.
         self.io.caller.take_if(|caller| caller.is_closed());
+        // A drain fails the caller. The lifecycle sees that as a cancellation, and a lease is not affected.
+        if let Some(caller) = self.io.caller.take_if(|_| context.keepers.is_draining()) {
+            context.reply(caller, Err(draining().in_context(format_args!("lock {:?}", self.ticket.name))));
+        }
         if !matches!(event, Event::Hint) {
             self.io.check_permit = None;
         }

@@ -20,7 +20,7 @@ mod timer;
 mod watch;
 mod watch_pacer;
 
-pub(crate) use self::background::Background;
+pub(crate) use self::background::{Background, is_client_thread};
 pub(crate) use self::context::ClientContext;
 pub(crate) use self::driver::Keeper;
 #[cfg(feature = "test-util")]

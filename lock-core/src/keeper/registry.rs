@@ -14,6 +14,8 @@ use crate::{BootTime, LockName};
 #[derive(Default)]
 pub(crate) struct Registry {
     is_closing: AtomicBool,
+    is_draining: AtomicBool,
+    drain_started: Notify,
     /// The running keepers, by the numbers of their tickets.
     running: Mutex<HashMap<u64, RunningKeeper>>,
     emptied: Notify,
@@ -73,6 +75,25 @@ impl Registry {
         self.is_closing.load(Ordering::SeqCst)
     }
 
+    /// Refuses new acquisitions, and makes the keepers of waiting ones finish.
+    pub(crate) fn drain(&self) {
+        self.is_draining.store(true, Ordering::SeqCst);
+        self.drain_started.notify_waiters();
+        self.wake_all();
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.is_draining.load(Ordering::SeqCst)
+    }
+
+    pub(super) async fn wait_until_draining(&self) {
+        // Subscribe before the check, so that a drain that starts after the check is not missed.
+        let started = self.drain_started.notified();
+        if !self.is_draining() {
+            started.await;
+        }
+    }
+
     pub(super) fn wake_all(&self) {
         // Wake the keepers in the order of their tickets. The hash map's order is random, and the simulation cannot
         // seed it.
@@ -86,8 +107,12 @@ impl Registry {
     }
 
     pub(crate) async fn wait_until_empty(&self) {
-        while self.len() > 0 {
-            self.emptied.notified().await;
+        loop {
+            let emptied = self.emptied.notified();
+            if self.len() == 0 {
+                return;
+            }
+            emptied.await;
         }
     }
 
@@ -150,7 +175,7 @@ impl Drop for Registration {
         let mut running = lock(&self.registry.running);
         running.remove(&self.ticket);
         if running.is_empty() {
-            self.registry.emptied.notify_one();
+            self.registry.emptied.notify_waiters();
         }
     }
 }

@@ -10,7 +10,7 @@ pub(super) const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct Takeovers {
-    /// Set when the client closes or the process exits. No takeover starts to open a mark from then on.
+    /// Set when the client drains or closes, or the process exits. No takeover starts to open a mark from then on.
     pub(crate) must_end: Observable<bool>,
     running: Arc<Observable<usize>>,
 }

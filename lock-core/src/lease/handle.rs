@@ -274,17 +274,22 @@ impl Lease {
         log_event!(WARN, "lock.lost", %name, %owner, token = token.as_u64(), %reason, error, "lock lost");
     }
 
-    /// Returns the error for a call on a lease that has ended.
-    pub(crate) fn ended_error(&self) -> Error {
-        let loss = match self.loss() {
+    /// Like [`loss`](Self::loss), but it includes a loss that only the release has revealed.
+    pub(crate) fn known_loss(&self) -> Option<LossReason> {
+        match self.loss() {
             None if self.was_gone_at_release() => Some(LossReason::Gone),
             loss => loss,
-        };
+        }
+    }
+
+    /// Returns the error for a call on a lease that has ended.
+    pub(crate) fn ended_error(&self) -> Error {
+        let loss = self.known_loss();
         let why = match loss {
             Some(reason) => reason.to_string(),
             None => "it was released".to_owned(),
         };
-        let error = Error::new(ErrorKind::Lost, format!("lock {:?} is no longer held: {why}", self.name));
+        let error = Error::lost(loss, format!("lock {:?} is no longer held: {why}", self.name));
         match (loss, self.last_failure()) {
             (Some(LossReason::Expired | LossReason::Gone), Some(failure)) => {
                 error.followed_by("; the last extension failed: ", &failure.to_string()).with_source(failure)

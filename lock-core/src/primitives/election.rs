@@ -162,7 +162,8 @@ impl Election {
     }
 
     /// Withdraws this candidate: its [`campaign`](Self::campaign) drops the work, releases the lock and returns `None`.
-    /// Await the campaign to know that it has done so.
+    /// Await the campaign to know that it has done so. A request that the work has already sent can arrive after the
+    /// release, so a leader's writes need a fence.
     ///
     /// This is permanent, so it also ends a campaign that starts later. To run again, create a new candidate.
     pub fn resign(&self) {

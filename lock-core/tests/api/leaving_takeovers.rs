@@ -71,6 +71,22 @@ async fn closing_leaves_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn draining_leaves_nothing() {
+    for (number, caller) in CALLERS.iter().enumerate() {
+        for step in steps() {
+            let service = distant_service();
+            let locks = client(&service);
+            let drain = async {
+                sleep(step).await;
+                assert_eq!(locks.drain(SECOND).await, []);
+                assert_nothing_is_left(&service, &format!("caller {number}, after {step:?}")).await;
+            };
+            tokio::join!(caller(&locks), drain);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_takeover_that_outlasts_close_returns_no_guard() {
     let service = TestLocks::new();
     let locks = client(&service);

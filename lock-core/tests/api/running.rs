@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use lock_core::{ErrorKind, FencingToken, Op, TestLocks};
+use lock_core::{ErrorKind, FencingToken, LossReason, Op, TestLocks};
 use tokio::time::sleep;
 
 const TTL: Duration = Duration::from_secs(30);
@@ -56,7 +56,10 @@ async fn a_loss_drops_the_body() {
     sleep(TTL * 2).await;
     assert!(!dropped.load(Ordering::Relaxed));
     locks.evict("a").await;
-    assert_eq!(running.await.unwrap().unwrap_err().kind(), ErrorKind::Lost);
+    let error = running.await.unwrap().unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Lost);
+    assert_eq!(error.loss_reason(), Some(LossReason::Gone));
+    assert!(!error.body_completed());
     assert!(dropped.load(Ordering::Relaxed));
 }
 
@@ -66,8 +69,63 @@ async fn a_body_that_finishes_after_the_loss_has_lost() {
     let clock = locks.clock().clone();
     let lock = locks.client().lock("a").ttl(TTL);
     // The body does not yield between the loss and its end.
-    let outcome = lock.run(async |_| clock.jump(TTL)).await;
-    assert_eq!(outcome.unwrap_err().kind(), ErrorKind::Lost);
+    let error = lock.run(async |_| clock.jump(TTL)).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Lost);
+    assert_eq!(error.loss_reason(), Some(LossReason::Expired));
+    assert!(error.body_completed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_that_the_release_reveals_follows_a_completed_body() {
+    let service = TestLocks::new();
+    let locks = service.client();
+    let errors = [
+        locks.lock("a").run(|_| service.evict("a")).await,
+        locks.semaphore("gpu", 1).run(|slot, _| service.evict_permit("gpu", slot)).await,
+        locks.all([locks.lock("b"), locks.lock("c")]).run(|_| service.evict("c")).await,
+        locks.lock("d").run_once_per(TTL, |_| service.evict("d")).await.map(drop),
+    ];
+    for error in errors.map(Result::unwrap_err) {
+        assert_eq!(error.loss_reason(), Some(LossReason::Gone), "{error}");
+        assert!(error.body_completed() && error.to_string().ends_with("; the work had completed"), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_whose_success_is_not_recorded_has_completed() {
+    let service = TestLocks::new();
+    let job = |name| service.client().lock(name).ttl(TTL).max_hold(TTL).every(TTL * 100).record_on_success();
+
+    let deny_record = async |_| {
+        service.fail_next(Op::RaiseWatermark, ErrorKind::Denied);
+        Ok::<_, ()>(())
+    };
+    let error = job("a").run_once(deny_record).await.unwrap_err();
+    assert!(error.kind() == ErrorKind::Denied && error.body_completed(), "{error}");
+
+    let hang_record = async |_| {
+        service.hang(Op::RaiseWatermark);
+        Ok::<_, ()>(())
+    };
+    let error = job("b").run_once(hang_record).await.unwrap_err();
+    assert!(error.loss_reason() == Some(LossReason::MaxHold) && error.body_completed(), "{error}");
+
+    service.heal();
+    let error = job("c").run_once(|_| std::future::pending::<Result<(), ()>>()).await.unwrap_err();
+    assert!(error.loss_reason() == Some(LossReason::MaxHold) && !error.body_completed(), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_errors_of_a_guard_have_the_reason_of_its_loss() {
+    let locks = TestLocks::new().client();
+    let released = locks.lock("a").await.unwrap();
+    released.release().await.unwrap();
+    assert_eq!(released.extend(TTL).await.unwrap_err().loss_reason(), None);
+
+    let closed = locks.lock("b").await.unwrap();
+    locks.close(TTL).await;
+    assert_eq!(closed.extend(TTL).await.unwrap_err().loss_reason(), Some(LossReason::Closed));
+    assert_eq!(closed.finish().await.unwrap_err().loss_reason(), Some(LossReason::Closed));
 }
 
 #[tokio::test(start_paused = true)]

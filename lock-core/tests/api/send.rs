@@ -34,6 +34,7 @@ fn every_future_is_send(client: &'static LockClient, lock: &'static Lock, guard:
     spawnable(client.list(""));
     spawnable(client.preflight());
     spawnable(client.close(Duration::ZERO));
+    spawnable(client.drain(Duration::ZERO));
     spawnable(lock.acquire());
     spawnable(lock.try_acquire());
     spawnable(lock.run(async |lease: Arc<Lease>| lease.token()));

@@ -85,6 +85,7 @@ impl PeriodicJob {
     ///
     /// After an error, the period may be recorded although `work` has not started. With
     /// [`record_on_success`](Self::record_on_success), `work` may instead have succeeded without a record.
+    /// [`body_completed`](crate::Error::body_completed) says whether `work` had returned.
     ///
     /// # Cancel safety
     ///
@@ -139,7 +140,7 @@ impl PeriodicJob {
     ///   period or the lock's settings are invalid.
     /// - [`Unsupported`](crate::ErrorKind::Unsupported) unless the backend
     ///   [has watermarks](crate::Capabilities::has_watermarks).
-    /// - [`Closed`](crate::ErrorKind::Closed) if the client is closed before the job is stopped.
+    /// - [`Closed`](crate::ErrorKind::Closed) if the client is drained or closed before the job is stopped.
     ///
     /// # Cancel safety
     ///

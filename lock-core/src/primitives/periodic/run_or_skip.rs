@@ -222,14 +222,19 @@ impl PeriodicRun {
         if !self.may_start(|_| ()) {
             return Ok(None);
         }
+        let mut has_completed = false;
         let run_and_record = || async {
             let result = body(guard.lease()).await;
+            has_completed = true;
             if result.is_ok() {
                 self.record_success(&guard).await?;
             }
             Ok(Some(result))
         };
-        run_under(slice::from_ref(&guard), self.lock.options.delays_release(), run_and_record).await?
+        match run_under(slice::from_ref(&guard), self.lock.options.delays_release(), run_and_record).await.flatten() {
+            Err(error) if has_completed && !error.body_completed() => Err(error.after_body()),
+            result => result,
+        }
     }
 
     async fn acquire_unless_recorded(&self) -> Result<Outcome> {

@@ -45,7 +45,8 @@ impl Schedule {
         loop {
             let run = PeriodicRun::without_tolerance(self.lock.clone(), self.length)?;
             if let Some(delay) = self.delay(&run) {
-                self.lock.client.sleep(delay.min(run.remaining()).min(CLOCK_CHECK)).await?;
+                let client = &self.lock.client;
+                client.context().unless_draining(client.sleep(delay.min(run.remaining()).min(CLOCK_CHECK))).await?;
                 continue;
             }
             match run.acquire(|_| ()).await {

@@ -1,6 +1,7 @@
 use std::ops::Deref;
+use std::sync::Arc;
 
-use crate::{LockGuard, Result};
+use crate::{Finished, Lease, LockGuard, Result};
 
 /// One of the permits of a [`Semaphore`](crate::Semaphore). Dropping it releases it in the background.
 ///
@@ -26,6 +27,25 @@ impl Permit {
     /// Returns the permit's slot, from 0 to one less than the number of permits. No other valid permit has this slot.
     pub fn slot(&self) -> usize {
         self.slot
+    }
+
+    /// Runs `body` in a task, and releases the permit when the body returns, as [`LockGuard::spawn`] does. The body can
+    /// read its slot from [`Lease::slot`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`LockGuard::spawn`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future discards the body's value, and has no other effect.
+    pub fn spawn<F, B, T>(self, body: F) -> impl Future<Output = Result<Finished<T>>> + Send + 'static
+    where
+        F: FnOnce(Arc<Lease>) -> B,
+        B: Future<Output = T> + Send + 'static,
+        T: Send + 'static,
+    {
+        self.guard.spawn(body)
     }
 
     /// Releases the permit, and checks that its lease lasted until then.

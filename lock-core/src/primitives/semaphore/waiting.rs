@@ -7,6 +7,7 @@
 //! So a waiter with a higher limit also waits for the remaining slots, in the same way but at a second gate.
 use std::future::pending;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -71,7 +72,8 @@ pub(super) async fn wait(slots: &Slots, deadline: BootTime) -> Result<Permit> {
             Err(error) => Err(error.in_context(slots.describe())),
         }
     };
-    client.in_background(task).await
+    let context = Arc::clone(client.context());
+    client.in_background(async move { context.unless_draining(task).await }).await
 }
 
 /// Acquires a slot that the gate's holder does not try. After an error that a retry cannot fix, this future never

@@ -4,8 +4,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::LeaseSet;
-use crate::client::block_on;
-use crate::{LockGuard, Release, Result};
+use crate::client::{block_on, spawn_under};
+use crate::{Finished, LockGuard, Release, Result};
 
 /// Several held locks, from a [`MultiLock`](crate::MultiLock). [`finish`](Self::finish) releases them and reports a
 /// loss. Dropping the set releases them in the background.
@@ -35,6 +35,25 @@ impl LockSet {
     /// Returns the guards, sorted by name, so that the locks can be released separately.
     pub fn into_guards(self) -> Vec<LockGuard> {
         self.guards
+    }
+
+    /// Runs `body` in a task, and releases all locks when the body returns, as [`LockGuard::spawn`] does. The loss of
+    /// any lock stops the body, and the other locks are then released.
+    ///
+    /// # Errors
+    ///
+    /// As for [`LockGuard::spawn`].
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future discards the body's value, and has no other effect.
+    pub fn spawn<F, B, T>(self, body: F) -> impl Future<Output = Result<Finished<T>>> + Send + 'static
+    where
+        F: FnOnce(LeaseSet) -> B,
+        B: Future<Output = T> + Send + 'static,
+        T: Send + 'static,
+    {
+        spawn_under(self.guards, || body(self.leases))
     }
 
     /// Extends all leases concurrently, to `ttl` from now.

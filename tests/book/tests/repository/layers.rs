@@ -21,11 +21,11 @@ const LAYERS: [&str; 20] = [
     "backend",
     "url",
     "clock",
-    "loss_reason",
     "name",
     "owner",
     "token",
     "error",
+    "loss_reason",
     "base",
 ];
 
