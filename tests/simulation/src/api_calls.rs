@@ -15,6 +15,7 @@ use crate::operation::Operation;
 use crate::plan::{Ending, Wait};
 use crate::random::{chance, pick, skewed};
 use crate::scenario::Kind;
+use crate::spawned;
 
 /// Applies the plan's options to a lock, a semaphore or a lock set. This is a macro because those types have the same
 /// methods, but no common trait.
@@ -47,12 +48,16 @@ macro_rules! acquire_and_hold {
         };
         let Some(guard) = guard else { return Ok(()) };
         let leases: Vec<Arc<Lease>> = $leases(&guard);
+        if $op.plan.ending == Ending::Spawn {
+            let (body, has_returned) = spawned::body($op, leases);
+            return spawned::check_result($op, &has_returned, guard.spawn(|_| body).await);
+        }
         hold($op, $rng, &leases, async |ttl| guard.extend(ttl).await).await;
         let was_held = guard.is_held();
         match $op.plan.ending {
             Ending::Release => guard.release().await.map(drop),
             Ending::Finish => check_finish($op, was_held, guard.finish().await),
-            Ending::Drop | Ending::Run => Ok(()),
+            Ending::Drop | Ending::Run | Ending::Spawn => Ok(()),
         }
     }};
 }

@@ -25,6 +25,7 @@ pub(crate) fn scenario(family: Family, rng: &mut Rng) -> Scenario {
         Family::Takeover => takeover(&mut scenario, rng),
         Family::Chain => chain(&mut scenario, rng),
         Family::Orderly => orderly(&mut scenario, rng),
+        Family::Handlers => handlers(&mut scenario, rng),
     }
     scenario
 }
@@ -197,6 +198,22 @@ fn orderly(scenario: &mut Scenario, rng: &mut Rng) {
     scenario.time_per_request = Duration::ZERO;
     scenario.tasks_per_host = 1;
     scenario.kinds = subset(rng, &[Exclusive, Permit, Set, Election, RunOncePer, SucceedOncePer]);
+}
+
+fn handlers(scenario: &mut Scenario, rng: &mut Rng) {
+    let adjust = pick(rng, &[far, far, record, takeover]);
+    adjust(scenario, rng);
+    scenario.has_interruptions = true;
+    scenario.kinds.push(pick(rng, &[Exclusive, Permit, Set]));
+    if rng.bool() {
+        scenario.faults.episodes.clear();
+    }
+    for _ in 0..rng.usize(1..=4) {
+        let at = up_to(rng, scenario.ttl * 8);
+        let drain = Episode::everywhere(Fault::Drain, at..at);
+        scenario.faults.episodes.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..drain });
+    }
+    scenario.faults.episodes.sort_by_key(|episode| episode.start);
 }
 
 fn store(rng: &mut Rng, ttl: Duration) -> Behavior {

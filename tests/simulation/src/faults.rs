@@ -35,6 +35,8 @@ pub(crate) enum Fault {
     ForceRelease,
     /// A host closes its client, and continues with a new one.
     Close,
+    /// A host drains its client, and continues with a new one.
+    Drain,
     /// A service loses the grants of a lock just after a client has received a grant, or has raised the lock's takeover
     /// mark.
     LostGrant,
@@ -68,7 +70,7 @@ impl Fault {
     }
 
     pub(crate) fn is_instant(self) -> bool {
-        matches!(self, Self::ForceRelease | Self::Close)
+        matches!(self, Self::ForceRelease | Self::Close | Self::Drain)
     }
 
     pub(crate) fn affects_requests(self) -> bool {

@@ -90,6 +90,26 @@ impl Hosts {
         }
     }
 
+    /// Replaces the client of `host`, and drains the old one: first with `deadline`, and then without a limit.
+    pub(crate) async fn roll_out(&self, host: usize, deadline: Duration) {
+        let world = &self.world;
+        let old = self.client(host);
+        let started_at = world.now();
+        self.connect(host);
+        world.log(&[], format_args!("host {host}: drains its client, and continues with {:?}", self.config.get()));
+        world.ledger().clients[old.number].drained_at = Some(started_at);
+        world.ledger().clients[old.number].is_draining = true;
+        let unreleased = old.locks.drain(deadline).await;
+        world.log(&[], format_args!("host {host}: drain reports {unreleased:?}"));
+        safety::check_reported(world, old.number, &unreleased);
+        if world.now() > started_at + deadline && !world.was_paused_since(started_at) {
+            world.fail(None, format!("drain on host {host} has exceeded its deadline of {deadline:?}"));
+        }
+        let unreleased = old.locks.drain(Duration::MAX).await;
+        world.ledger().clients[old.number].is_draining = false;
+        safety::check_closed(world, old.number, &unreleased);
+    }
+
     /// Ends the process of `host` as the return from `main` does, and starts a new one.
     pub(crate) async fn exit(&self, host: usize) {
         let world = &self.world;

@@ -1,4 +1,4 @@
-//! Injects the faults that are not network faults: pauses, lost grants and closed clients.
+//! Injects the faults that are not network faults: pauses, lost grants, and closed or drained clients.
 use std::rc::Rc;
 
 use futures_util::future::join_all;
@@ -38,6 +38,11 @@ pub(crate) async fn inject_faults(hosts: Rc<Hosts>) {
                 let deadline = skewed(&mut rng, world.scenario.op_timeout * 2);
                 let hosts = Rc::clone(&hosts);
                 restarts.push(spawn_local(async move { hosts.restart(host, deadline).await }));
+            }
+            (Fault::Drain, Some(host)) => {
+                let deadline = skewed(&mut rng, world.scenario.ttl * 2);
+                let hosts = Rc::clone(&hosts);
+                restarts.push(spawn_local(async move { hosts.roll_out(host, deadline).await }));
             }
             _ => {}
         }

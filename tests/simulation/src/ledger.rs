@@ -48,6 +48,9 @@ pub(crate) struct Raise {
 pub(crate) struct ClientRecord {
     pub(crate) host: usize,
     pub(crate) closed_at: Option<Duration>,
+    /// When the client began to drain. That explains a refused acquisition, but never a lost lease.
+    pub(crate) drained_at: Option<Duration>,
+    pub(crate) is_draining: bool,
     /// Whether the client's process has exited. No request of it reaches a service from then on.
     pub(crate) has_exited: bool,
     /// The locks whose takeover marks were open when the client last read them, each with the service's index.
@@ -63,6 +66,8 @@ pub(crate) struct OperationRecord {
     pub(crate) ended_at: Option<Duration>,
     /// The periods in which the operation's job has started.
     pub(crate) periods: Vec<u64>,
+    /// Whether the body that the operation has passed to `spawn` is running. It can outlast the operation.
+    pub(crate) is_body_running: bool,
 }
 
 pub(crate) struct ClaimRecord {

@@ -90,7 +90,7 @@ fn is_error_explained(world: &World, ledger: &Ledger, number: usize, error: &Err
 
     match error.kind() {
         ErrorKind::Timeout => may_report_contention(world, ledger, operation),
-        ErrorKind::Closed => is_closed || was_disrupted,
+        ErrorKind::Closed => is_closed || client.drained_at.is_some() || was_disrupted,
         ErrorKind::Denied => error.to_string().contains("too many shared") || was_disrupted,
         ErrorKind::Unexpected => was_disrupted,
         ErrorKind::Lost => {

@@ -19,6 +19,10 @@ pub(crate) async fn migrate(hosts: Rc<Hosts>) {
             sleep(skewed(rng, world.scenario.ttl)).await;
             hosts.restart(host, up_to(rng, world.scenario.op_timeout)).await;
         }
+        // A client that is draining still holds locks with its old configuration.
+        while world.ledger().clients.iter().any(|client| client.is_draining) {
+            sleep(world.scenario.ttl).await;
+        }
     };
     if !matches!(hosts.config.get(), Config::Migrating) {
         deploy(Config::Migrating, rng).await;

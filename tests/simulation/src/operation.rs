@@ -33,6 +33,7 @@ impl Operation {
             wait_ended_at: None,
             ended_at: None,
             periods: Vec::new(),
+            is_body_running: false,
         });
         Self { world: Arc::clone(world), number, host, plan }
     }

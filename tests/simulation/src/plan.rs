@@ -40,6 +40,8 @@ pub(crate) enum Ending {
     Finish,
     /// The holder returns from the closure that it passed to `run`.
     Run,
+    /// The holder returns from the body that it passed to `spawn`.
+    Spawn,
 }
 
 /// How a task interrupts the future of its operation.
@@ -112,6 +114,9 @@ impl Plan {
         if scenario.family == Family::Orderly {
             // The next holder has to wait out a lease that has expired.
             plan.auto_extend = true;
+        }
+        if scenario.family == Family::Handlers && chance(rng, 70) {
+            plan.ending = Ending::Spawn;
         }
         if scenario.is_in_crowd(host) {
             plan.work /= CROWD_SPEEDUP;

@@ -39,8 +39,18 @@ pub(crate) fn check_request(world: &World, service: usize, number: usize, reques
         return;
     }
     check!(world, name, record.held_lease().is_none(), "claim {number} is released while its lease is valid");
+    check_body_has_ended(world, ledger, number);
     check_min_hold(world, ledger, number);
     ledger.claims[number].stored[service].release_sent_at.get_or_insert(world.now());
+}
+
+/// Checks that a client does not release claim `number` while a body runs under it, unless its lease is lost.
+fn check_body_has_ended(world: &World, ledger: &Ledger, number: usize) {
+    let record = &ledger.claims[number];
+    let Some(lease) = record.lease.as_ref().and_then(|received| received.lease.upgrade()) else { return };
+    let is_running = record.operation.is_some_and(|operation| ledger.operations[operation].is_body_running);
+    let is_in_use = is_running && lease.state() != LeaseState::Lost;
+    check!(world, record.name().as_str(), !is_in_use, "claim {number} is released while its body runs");
 }
 
 /// Checks that a client does not release claim `number` before `min_hold` has elapsed. This applies only if the client
@@ -95,6 +105,9 @@ pub(crate) fn check_new_lease(world: &World, operation: usize, lease: &Arc<Lease
     let plan = &ledger.operations[operation].plan;
     world.log(&[name], format_args!("op {operation}: holds {name} by claim {number}, token {token}"));
     check!(world, name, lease.is_held(), "op {operation} has received a lease that had ended");
+    let record = &ledger.claims[number];
+    let is_late = ledger.clients[record.client].drained_at.is_some_and(|at| record.first_granted_at > Some(at));
+    check!(world, name, !is_late, "op {operation} has acquired {name} during a drain");
     check_mutual_exclusion(world, ledger, number, lease);
     // Each slot has only one holder, so checking that the slot is within the limit also bounds the number of permits.
     if plan.kind == Kind::Permit {
@@ -211,13 +224,21 @@ pub(crate) fn record_pause(world: &World, length: Duration) {
     }
 }
 
-/// Checks that `close` has reported each of the client's locks that still blocks other clients.
+/// Checks that `close` has ended all leases of the client, and has reported each lock that still blocks other clients.
 pub(crate) fn check_closed(world: &World, client: usize, reported: &[LockName]) {
-    let now = world.now();
     for (number, record) in world.ledger().claims.iter().enumerate().filter(|(_, record)| record.client == client) {
         let name = record.name().as_str();
         check!(world, name, record.held_lease().is_none(), "the lease of claim {number} is valid after close");
+    }
+    check_reported(world, client, reported);
+}
+
+/// Checks that `close` or `drain` has reported each of the client's locks that still blocks other clients.
+pub(crate) fn check_reported(world: &World, client: usize, reported: &[LockName]) {
+    let now = world.now();
+    for (number, record) in world.ledger().claims.iter().enumerate().filter(|(_, record)| record.client == client) {
+        let name = record.name().as_str();
         let remains = record.stored.iter().any(|stored| stored.exists(now)) && !record.had_late_request;
-        check!(world, name, !remains || reported.contains(record.name()), "close does not report claim {number}");
+        check!(world, name, !remains || reported.contains(record.name()), "claim {number} is not reported");
     }
 }

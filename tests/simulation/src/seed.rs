@@ -25,11 +25,23 @@ pub(crate) enum Family {
     /// A takeover delay without any fault. Each operation has its own process, which closes its client or exits at any
     /// step.
     Orderly,
+    /// Like `Far`, `Record` or `Takeover`. Most holders use `spawn`, their callers are often dropped, and rollouts drain
+    /// the clients.
+    Handlers,
 }
 
 impl Family {
-    pub(crate) const ALL: [Self; 8] =
-        [Self::Near, Self::Far, Self::Record, Self::Crowd, Self::Busy, Self::Takeover, Self::Chain, Self::Orderly];
+    pub(crate) const ALL: [Self; 9] = [
+        Self::Near,
+        Self::Far,
+        Self::Record,
+        Self::Crowd,
+        Self::Busy,
+        Self::Takeover,
+        Self::Chain,
+        Self::Orderly,
+        Self::Handlers,
+    ];
 
     fn name(self) -> String {
         format!("{self:?}").to_lowercase()

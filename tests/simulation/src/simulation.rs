@@ -6,7 +6,7 @@
 //! | `search`, `run` | running many seeds, and the phases of one run |
 //! | `seed`, `families`, `scenario`, `faults`, `plan`, `random` | a seed's services, faults and operations |
 //! | `host`, `host_faults`, `migration` | the hosts, and what happens to them |
-//! | `workload`, `api_calls`, `jobs`, `orders`, `operation` | everything above the client |
+//! | `workload`, `api_calls`, `spawned`, `jobs`, `orders`, `operation` | everything above the client |
 //! | `observed_backend`, `services` | everything below the client |
 //! | `safety`, `liveness`, `period_checks`, `orderly_checks` | the checks |
 //! | `world`, `ledger`, `load`, `trace` | the shared state of a run, its ground truth, and its events |
@@ -39,6 +39,7 @@ mod scenario;
 mod search;
 mod seed;
 mod services;
+mod spawned;
 mod trace;
 mod workload;
 mod world;
@@ -48,7 +49,7 @@ use std::process::Command;
 
 use self::run::run;
 use self::search::{SEED_VARIABLE, search};
-use self::seed::Family::{Crowd, Far, Near, Orderly, Record, Takeover};
+use self::seed::Family::{Crowd, Far, Handlers, Near, Orderly, Record, Takeover};
 use self::seed::Seed;
 use self::trace::Events;
 
@@ -81,6 +82,11 @@ fn fixed_orderly_seeds() {
 }
 
 #[test]
+fn fixed_handler_seeds() {
+    search((0..200).map(|number| Seed::new(Handlers, number)));
+}
+
+#[test]
 fn kept_seeds() {
     search(KEPT_SEEDS.iter().copied());
 }
@@ -101,6 +107,12 @@ fn new_takeover_seeds() {
 #[ignore = "takes minutes: scripts/test --full simulation"]
 fn new_orderly_seeds() {
     search_new(|number| Seed::new(Orderly, number));
+}
+
+#[test]
+#[ignore = "takes minutes: scripts/test --full simulation"]
+fn new_handler_seeds() {
+    search_new(|number| Seed::new(Handlers, number));
 }
 
 /// Starts at the seed in [`SEED_VARIABLE`], or else at a random one.

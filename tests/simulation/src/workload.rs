@@ -38,6 +38,10 @@ pub(crate) async fn run_task(hosts: Rc<Hosts>, host: usize, count: usize) {
             operation.end(work.await);
         }
     }
+    if world.scenario.family == Family::Handlers {
+        // Wait for the bodies whose callers were dropped.
+        sleep(world.scenario.longest_ttl() * 2).await;
+    }
 }
 
 /// Runs `work` as the only operation of a process. The process closes its client or exits when the work has ended, or
