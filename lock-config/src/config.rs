@@ -15,9 +15,10 @@ use crate::value::Value;
 /// The URL of a lock service and the client's options, designed to be a field of an application's settings.
 ///
 /// ```
+/// # use lock_config as fencelock;
 /// #[derive(serde::Deserialize)]
 /// struct Settings {
-///     locks: lock_config::LockConfig,
+///     locks: fencelock::LockConfig,
 /// }
 ///
 /// # #[tokio::main]
@@ -66,8 +67,8 @@ impl LockConfig {
     /// Authenticates with short-lived credentials, such as IAM tokens, in place of a password.
     ///
     /// ```no_run
-    /// use lock_config::LockConfig;
-    /// use lock_core::{Credentials, CredentialsProvider};
+    /// # mod fencelock { pub use {lock_config::*, lock_core::*}; }
+    /// use fencelock::{Credentials, CredentialsProvider, LockConfig};
     ///
     /// # async fn fetch_token() -> std::io::Result<String> { Ok(String::new()) }
     /// # async fn example() -> lock_core::Result<()> {

@@ -15,8 +15,8 @@ use crate::{LockConfig, Scheme, SchemeProperties, preflight, setup};
 /// A registry of URL schemes, each of which selects a backend.
 ///
 /// ```
-/// use lock_config::Schemes;
-/// use lock_core::{LockUrl, MemoryBackend, Result};
+/// # mod fencelock { pub use {lock_config::*, lock_core::*}; }
+/// use fencelock::{LockUrl, MemoryBackend, Result, Schemes};
 ///
 /// fn isolated(url: &LockUrl) -> Result<MemoryBackend> {
 ///     url.settings().finish()?;
@@ -282,7 +282,8 @@ pub async fn connect(url: &str) -> Result<LockClient> {
 /// # Examples
 ///
 /// ```
-/// let locks = lock_config::connect_blocking("memory:")?;
+/// # use lock_config as fencelock;
+/// let locks = fencelock::connect_blocking("memory:")?;
 /// locks.lock("report").run_blocking(|lease| println!("fencing token {}", lease.token()))?;
 /// # Ok::<(), lock_core::Error>(())
 /// ```

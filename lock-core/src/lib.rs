@@ -33,11 +33,10 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> lock_core::Result<()> {
-//! # async fn write_with(_: lock_core::FencingToken) {}
+//! # async fn write_with(_: lock_core::FencingToken) -> lock_core::Result<()> { Ok(()) }
 //! let locks = LockClient::new(MemoryBackend::new());
 //! let guard = locks.lock("orders/4711").ttl(Duration::from_secs(30)).wait(Duration::from_secs(5)).acquire().await?;
-//! write_with(guard.token()).await; // the resource rejects stale tokens
-//! guard.finish().await?;
+//! guard.spawn(|lease| write_with(lease.token())).await?.value?; // the resource rejects stale tokens
 //! # Ok(())
 //! # }
 //! ```

@@ -14,7 +14,7 @@ pub enum LossReason {
     /// The client was closed.
     Closed,
     /// The task that extends the lease is no longer running: the client's runtime was shut down, the backend panicked,
-    /// or this process is a fork.
+    /// or this process is a fork. [`spawn`](crate::LockGuard::spawn) also reports it if the body's runtime shuts down.
     Abandoned,
 }
 

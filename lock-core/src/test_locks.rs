@@ -19,9 +19,10 @@ use crate::{
 /// inject a fault into each call.
 ///
 /// ```
+/// # use lock_core as fencelock;
 /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
 /// # async fn main() -> lock_core::Result<()> {
-/// let locks = lock_core::TestLocks::new();
+/// let locks = fencelock::TestLocks::new();
 /// let guard = locks.client().lock("report").acquire().await?;
 /// locks.evict("report").await; // as if the service had lost it
 /// guard.lost().await;

@@ -1,10 +1,11 @@
 //! The backend for locks on an etcd cluster. Building it requires `protoc`.
 //!
 //! ```no_run
+//! # mod fencelock { pub use {lock_core::*, lock_etcd as etcd}; }
 //! use std::time::Duration;
 //!
-//! use lock_core::LockClient;
-//! use lock_etcd::{EtcdBackend, EtcdConfig};
+//! use fencelock::LockClient;
+//! use fencelock::etcd::{EtcdBackend, EtcdConfig};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> lock_core::Result<()> {

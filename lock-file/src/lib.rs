@@ -1,10 +1,11 @@
 //! The backend for locks in a directory of one host. It requires 64-bit Linux, or macOS, where it is experimental.
 //!
 //! ```
+//! # mod fencelock { pub use {lock_core::*, lock_file as file}; }
 //! use std::time::Duration;
 //!
-//! use lock_core::LockClient;
-//! use lock_file::{FileBackend, FileConfig};
+//! use fencelock::LockClient;
+//! use fencelock::file::{FileBackend, FileConfig};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> lock_core::Result<()> {

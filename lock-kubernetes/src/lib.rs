@@ -1,8 +1,9 @@
 //! The backend for locks in the Leases of a Kubernetes namespace.
 //!
 //! ```no_run
-//! use lock_core::LockClient;
-//! use lock_kubernetes::{KubernetesBackend, KubernetesConfig};
+//! # mod fencelock { pub use {lock_core::*, lock_kubernetes as kubernetes}; }
+//! use fencelock::LockClient;
+//! use fencelock::kubernetes::{KubernetesBackend, KubernetesConfig};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> lock_core::Result<()> {

@@ -1,8 +1,9 @@
 //! The backend for locks in a table of MySQL or MariaDB.
 //!
 //! ```no_run
-//! use lock_core::LockClient;
-//! use lock_mysql::{MySqlBackend, MySqlConfig};
+//! # mod fencelock { pub use {lock_core::*, lock_mysql as mysql}; }
+//! use fencelock::LockClient;
+//! use fencelock::mysql::{MySqlBackend, MySqlConfig};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> lock_core::Result<()> {

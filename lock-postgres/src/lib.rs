@@ -1,10 +1,11 @@
 //! The backend for locks in a PostgreSQL database.
 //!
 //! ```no_run
+//! # mod fencelock { pub use {lock_core::*, lock_postgres as postgres}; }
 //! use std::time::Duration;
 //!
-//! use lock_core::LockClient;
-//! use lock_postgres::{PostgresBackend, PostgresConfig};
+//! use fencelock::LockClient;
+//! use fencelock::postgres::{PostgresBackend, PostgresConfig};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> lock_core::Result<()> {

@@ -1,10 +1,11 @@
 //! The backend for locks on Redis or Valkey: one server, Sentinel, Redis Cluster or a proxy.
 //!
 //! ```no_run
+//! # mod fencelock { pub use {lock_core::*, lock_redis as redis}; }
 //! use std::time::Duration;
 //!
-//! use lock_core::LockClient;
-//! use lock_redis::{RedisBackend, RedisConfig};
+//! use fencelock::LockClient;
+//! use fencelock::redis::{RedisBackend, RedisConfig};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> lock_core::Result<()> {

@@ -1,9 +1,9 @@
 //! The backend for locks on a quorum of independent Redis or Valkey servers.
 //!
 //! ```no_run
-//! use lock_core::LockClient;
-//! use lock_redis::RedisConfig;
-//! use lock_redlock::{RedlockBackend, RedlockConfig};
+//! # mod fencelock { pub use {lock_core::*, lock_redlock as redlock}; }
+//! use fencelock::LockClient;
+//! use fencelock::redlock::{RedisConfig, RedlockBackend, RedlockConfig};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> lock_core::Result<()> {

@@ -1,8 +1,9 @@
 //! The backend for locks in the objects of an S3 bucket.
 //!
 //! ```no_run
-//! use lock_core::LockClient;
-//! use lock_s3::{S3Backend, S3Config};
+//! # mod fencelock { pub use {lock_core::*, lock_s3 as s3}; }
+//! use fencelock::LockClient;
+//! use fencelock::s3::{S3Backend, S3Config};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> lock_core::Result<()> {

@@ -1,10 +1,11 @@
 //! The backend for locks on a ZooKeeper ensemble.
 //!
 //! ```no_run
+//! # mod fencelock { pub use {lock_core::*, lock_zookeeper as zookeeper}; }
 //! use std::time::Duration;
 //!
-//! use lock_core::LockClient;
-//! use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
+//! use fencelock::LockClient;
+//! use fencelock::zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> lock_core::Result<()> {

@@ -75,7 +75,8 @@ async fn main() -> anyhow::Result<()> {
         () = shutdown => Err(anyhow!("the open requests or the report did not finish within 10 s")),
     };
 
-    for name in locks.close(Duration::from_secs(5)).await {
+    // Unlike `close`, this leaves a lock held if its request is still running.
+    for name in locks.drain(Duration::from_secs(5)).await {
         tracing::warn!("{name} stays held until it expires");
     }
     result

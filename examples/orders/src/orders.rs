@@ -29,9 +29,8 @@ async fn add_item(
     State(AppState { locks, database }): State<AppState>,
     Path((id, item)): Path<(i64, i32)>,
 ) -> Result<String, Error> {
-    // This handler releases the lock by dropping the guard, and deliberately uses neither `finish` nor `run`. Those two
-    // could report a lost lock after the commit, although the fence has accepted the write. The HTTP client would then
-    // retry, and add the item twice.
+    // Every write is fenced, so a plain guard is enough, and the README says why it is the best choice here. Without a
+    // fence, use `guard.spawn`.
     //
     // `max_hold` ends the lease if a call below hangs, so that the order does not stay locked.
     let guard = locks.lock(format!("orders/{id}")).max_hold(Duration::from_secs(30)).acquire().await?;

@@ -54,8 +54,8 @@ pub(crate) enum Checks {
 /// # async fn main() -> lock_core::Result<()> {
 /// let locks = LockClient::new(MemoryBackend::new());
 /// let guard = locks.lock("orders/4711").await?;
-/// println!("fencing token {}", guard.token());
-/// guard.finish().await?;
+/// let done = guard.spawn(async |lease| lease.token()).await?;
+/// println!("the work ran with fencing token {}", done.value);
 /// # Ok(())
 /// # }
 /// ```

@@ -71,8 +71,8 @@ impl LockClient {
     /// already sent can arrive after the release. To let the holders finish, use [`drain`](Self::drain).
     ///
     /// New calls and pending acquisitions fail. Held leases are marked as lost and released, regardless of
-    /// [`min_hold`](Lock::min_hold). Returns the names of the locks that could not be released within `deadline`. Those
-    /// locks expire after their TTL.
+    /// [`min_hold`](crate::Lock::min_hold). Returns the names of the locks that could not be released within `deadline`.
+    /// Those locks expire after their TTL.
     ///
     /// Call it again to wait for the remaining releases. In a forked process it does nothing.
     ///

@@ -55,7 +55,8 @@ impl Lock {
     /// # Examples
     ///
     /// ```
-    /// use lock_core::Leader;
+    /// # use lock_core as fencelock;
+    /// use fencelock::Leader;
     ///
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> lock_core::Result<()> {

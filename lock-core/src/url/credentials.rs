@@ -53,7 +53,8 @@ type Fetch = dyn Fn() -> Pin<Box<dyn Future<Output = Result<Credentials>> + Send
 /// cache it.
 ///
 /// ```
-/// use lock_core::{Credentials, CredentialsProvider};
+/// # use lock_core as fencelock;
+/// use fencelock::{Credentials, CredentialsProvider};
 ///
 /// # async fn fetch_token() -> std::io::Result<String> { Ok(String::new()) }
 /// let provider = CredentialsProvider::new(|| async { fetch_token().await.map(Credentials::new) });

@@ -49,7 +49,8 @@ pub use self::tls::Tls;
 /// harmless.
 ///
 /// ```
-/// use lock_core::LockUrl;
+/// # use lock_core as fencelock;
+/// use fencelock::LockUrl;
 ///
 /// let url: LockUrl = "redis://app:s3cret@10.0.0.1:6379,10.0.0.2/0?timeout=500ms".parse()?;
 /// assert_eq!(url.hosts()[1].name(), "10.0.0.2");

@@ -11,7 +11,8 @@ use lock_core::{Address, CredentialsProvider, Password, Secret, Tls};
 /// # Examples
 ///
 /// ```
-/// use lock_redis::{RedisBackend, RedisConfig, SentinelConfig};
+/// # mod fencelock { pub use {lock_redis as redis}; }
+/// use fencelock::redis::{RedisBackend, RedisConfig, SentinelConfig};
 ///
 /// let sentinels = SentinelConfig::new(["s1", "s2", "s3"].map(|host| (host, SentinelConfig::DEFAULT_PORT)), "main")
 ///     .with_password_file("/run/secrets/sentinel");

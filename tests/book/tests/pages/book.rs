@@ -35,6 +35,8 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("guide/recipes.md", "cron", &["crontab"]),
     ("guide/recipes.md", "systemd", &["ini"]),
     ("guide/recipes.md", "Kubernetes", &["yaml"]),
+    ("guide/recipes.md", "A lock across the steps of one job", &["sh"]),
+    ("guide/recipes.md", "A fence in one statement", &["sql"]),
     ("backends/redis-cluster.md", "Connect to a cluster", &["sh"]),
     ("backends/redis-cluster.md", PERMISSIONS, &["sh"]),
     ("backends/redis-sentinel.md", "Connect through Sentinel", &["sh"]),

@@ -6,6 +6,7 @@
 mod book;
 mod fencing;
 mod guarantees;
+mod job_steps;
 mod jobs;
 mod kubernetes;
 mod links;
@@ -19,11 +20,12 @@ mod scripts;
 mod secured;
 mod structure;
 mod terminal;
+mod upgrade;
 
 use std::process::ExitCode;
 
 use lock_lab::{ETCD, Extra, KUBE_APISERVER, MARIADB, MINIO, POSTGRES, REDIS, ZOOKEEPER, tests};
-use lock_matrix::Tests;
+use lock_matrix::{Kind, Tests};
 
 use crate::terminal::ACTS_AS;
 
@@ -50,6 +52,7 @@ fn main() -> ExitCode {
         other_tools::contention_exits_with_75_where_flock_exits_with_1,
         other_tools::flock_and_lockctl_do_not_exclude_each_other_unless_both_are_taken,
         programs::recipes_use_a_real_client,
+        quotes::the_first_example_is_the_tested_handler,
         quotes::what_is_quoted_is_in_a_file_of_this_project,
         reference::every_scheme_and_url_option_is_on_its_backends_page,
         reference::every_configuration_field_is_documented_and_in_the_example,
@@ -87,7 +90,10 @@ fn main() -> ExitCode {
         fencing::zookeeper::a_node_refuses_late_writes,
         secured::the_zookeeper_example_works_with_tls_and_the_documented_acl
     ];
-    let of_postgres = tests![secured::the_postgres_example_works_with_tls_and_the_printed_sql];
+    let of_postgres = tests![
+        fencing::postgres::one_statement_fences_any_driver,
+        secured::the_postgres_example_works_with_tls_and_the_printed_sql
+    ];
     let interop = Extra::INTEROP.tests(tests![
         other_tools::consul_and_lockctl_exclude_each_other_where_both_are_taken,
         other_tools::curator_excludes_and_is_excluded,
@@ -106,5 +112,7 @@ fn main() -> ExitCode {
     tests.add(Some(MINIO), tests![s3::two_runs_of_the_workflow_do_not_overlap]);
     tests.add(Some(REDIS), slow);
     tests.add(None, interop);
+    tests.on_each(job_steps::the_lock_is_held_from_the_first_step_to_the_last).in_ci(&[Kind::File, Kind::Redis]);
+    tests.on_each(upgrade::no_writer_comes_between_an_upgrade_and_a_downgrade).in_ci(&[Kind::File, Kind::Redis]);
     tests.run()
 }

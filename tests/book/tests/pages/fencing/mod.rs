@@ -1,4 +1,5 @@
 //! Runs the code of `docs/guide/fencing.md` on real resources.
+pub(crate) mod postgres;
 pub(crate) mod redis;
 pub(crate) mod sql;
 pub(crate) mod zookeeper;
