@@ -11,6 +11,7 @@ mod inbox;
 mod mutex;
 mod process;
 mod redact;
+mod runtime;
 mod statics;
 mod text;
 
@@ -23,5 +24,6 @@ pub(crate) use self::inbox::{Inbox, Task};
 pub use self::mutex::lock;
 pub(crate) use self::process::Process;
 pub use self::redact::{MASK, URL_LIMIT, excerpt, is_plain_role, show_path};
+pub(crate) use self::runtime::is_runtime_shutting_down;
 pub use self::statics::{Lazy, OnceBox, PerProcess};
 pub use self::text::{is_invisible, printable, quoted, truncate};

@@ -1,12 +1,9 @@
 //! The blocking forms of the async methods.
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use tokio::runtime::Handle;
-
 use super::block_on;
+use crate::base::is_runtime_shutting_down;
 use crate::{
     Error, ErrorKind, FencingToken, Finding, Holder, Lease, Lock, LockClient, LockGuard, LockName, Release, Result,
 };
@@ -124,13 +121,7 @@ impl LockGuard {
     /// code. If such a destructor blocked on a keeper in the same runtime, it would hang, because the worker would
     /// never get to cancel that keeper.
     pub(crate) fn check_runtime(&self) -> Result<()> {
-        let Ok(runtime) = Handle::try_current() else { return Ok(()) };
-        if !self.context.is_on_external_runtime {
-            return Ok(());
-        }
-        // A runtime that is shutting down cancels a new task immediately.
-        let probe = pin!(runtime.spawn(async {}));
-        if let Poll::Ready(Err(_)) = probe.poll(&mut Context::from_waker(Waker::noop())) {
+        if self.context.is_on_external_runtime && is_runtime_shutting_down() {
             return Err(Error::new(ErrorKind::Unsupported, "cannot block in a runtime that is shutting down"));
         }
         Ok(())

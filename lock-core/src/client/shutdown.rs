@@ -8,18 +8,20 @@ use crate::{LockClient, LockName};
 
 impl LockClient {
     /// Refuses new acquisitions, waits until all locks are released, and closes the client. Call it before the program
-    /// exits, after the server has stopped.
+    /// exits, while the runtimes of the [spawned](crate::LockGuard::spawn) bodies are still running. With axum, that is
+    /// after the server has stopped. actix-web stops its runtimes with the server, so there it is before.
     ///
-    /// New and waiting acquisitions fail with [`Closed`](crate::ErrorKind::Closed), even those of a task that holds
-    /// another lock. Such a task should acquire its locks together, with [`all`](Self::all). Held locks are still
+    /// Acquisitions that have no grant yet fail with [`Closed`](crate::ErrorKind::Closed), even those of a task that
+    /// holds another lock. Such a task should acquire its locks together, with [`all`](Self::all). Held locks are still
     /// extended, [`min_hold`](crate::Lock::min_hold) still applies, and all other calls keep working.
     ///
-    /// Returns the names of the locks that are not released within `deadline`. **It releases no lock that is in use.**
-    /// While there is such a lock, the client keeps extending it and stays open: call `drain` again, call
-    /// [`close`](Self::close), or exit, which has the same effect on the lock as a crash.
+    /// Returns the names of the locks that the service may still store after `deadline`, because they are in use or a
+    /// request has not succeeded. **It releases no lock that is in use.** After the deadline, the client stays open and
+    /// keeps extending such a lock: call `drain` again, call [`close`](Self::close), or exit. If the process exits, the
+    /// lock of a spawned body is freed as after a crash.
     ///
-    /// - A leader keeps its lock until its work returns or it [resigns](crate::Election::resign). The campaign of a
-    ///   waiting candidate returns `Closed`.
+    /// - A leader keeps its lock until its work returns, or until it [resigns](crate::Election::resign), which drops the
+    ///   work at any point. The campaign of a waiting candidate returns `Closed`.
     /// - A periodic job finishes and records its current run. Its loop then returns `Closed`, unless it was
     ///   [stopped](crate::PeriodicJob::stop).
     /// - It does not wait for work whose lock has been lost.

@@ -11,8 +11,9 @@ use tracing::Instrument;
 
 use super::block_on;
 use super::run::until_lost;
+use crate::base::is_runtime_shutting_down;
 use crate::keeper::is_client_thread;
-use crate::{Error, ErrorKind, Lease, LockGuard, LossReason, Result};
+use crate::{Error, ErrorKind, Lease, LockGuard, LossReason, Release, Result};
 
 /// The outcome of a body that has returned, from [`LockGuard::spawn`].
 #[derive(Debug)]
@@ -23,6 +24,8 @@ pub struct Finished<T> {
     pub value: T,
     /// Set if the lock was lost, but the body returned before the loss could stop it. Another client may have held the
     /// lock during the body. The body has run to its end, so a retry would repeat its effects.
+    ///
+    /// The release can reveal such a loss, and cannot tell whether it happened during the body or just after it.
     pub loss: Option<LossReason>,
 }
 
@@ -36,27 +39,29 @@ impl LockGuard {
     /// for the bodies with [`LockClient::drain`](crate::LockClient::drain).
     ///
     /// Commit inside the body. After a loss, a request that the body has already sent can still arrive, and only a
-    /// fence or an idempotency key protects against it.
+    /// fence or an idempotency key protects against it. Dropping the body does not stop tasks that it has spawned.
     ///
     /// The task starts immediately, on the current tokio runtime, or on a new thread if there is none. It never runs on
     /// a client's dedicated thread. It inherits the current `tracing` span, but no task-local values. The closure may
     /// borrow, but the future that it returns may not.
     ///
-    /// The returned future resolves once the release has a response, and so not before
-    /// [`min_hold`](crate::Lock::min_hold). A failed release is no error: the client logs it and retries.
+    /// The body's value is returned once the release has a response, and so not before
+    /// [`min_hold`](crate::Lock::min_hold). A failed release is no error: the client logs it and retries. If the
+    /// runtime shuts down during the body, the lock is not released, and expires after its TTL.
     ///
     /// # Errors
     ///
     /// A body that has returned is never an error: see [`Finished::loss`].
     ///
     /// - [`Lost`](ErrorKind::Lost) if the body was stopped, or did not start because the lease had ended. Its outcome
-    ///   is unknown, as after a `COMMIT` without a response. If the runtime shuts down, the reason is
-    ///   [`Abandoned`](LossReason::Abandoned), and the lock is not released until its lease expires.
+    ///   is unknown, as after a `COMMIT` without a response. If the runtime has dropped the body, the reason is
+    ///   [`Abandoned`](LossReason::Abandoned).
     /// - [`Unexpected`](ErrorKind::Unexpected) if no thread can be started.
     ///
     /// # Panics
     ///
-    /// If the body panics, the lock is released, and the panic resumes in the returned future.
+    /// If the body panics, the lock is released, and the panic resumes in the returned future. This method calls the
+    /// closure, so a panic there unwinds from it.
     ///
     /// # Cancel safety
     ///
@@ -100,7 +105,7 @@ where
     B: Future<Output = T> + Send + 'static,
     T: Send + 'static,
 {
-    let name = guards[0].name().clone();
+    let leases = Vec::from_iter(guards.iter().map(LockGuard::lease));
     let (sender, receiver) = oneshot::channel();
     let started = check_held(&guards).and_then(|()| {
         let body = body();
@@ -110,15 +115,14 @@ where
             // `until_lost` catches a panic in a poll of the body. This also catches one in its destructor.
             let caught = AssertUnwindSafe(run_and_drop).catch_unwind().await;
             let output = caught.unwrap_or_else(|panic| Ok(Err(panic)));
-            let guards = in_use.into_guards();
             // The caller waits for the releases, so that it gets the value even if this task's runtime shuts down now.
-            let releases = LockGuard::release_all(&guards);
-            let _ = sender.send((output, guards, releases));
+            let _ = sender.send((output, in_use.release()));
         })
     });
     async move {
         started?;
-        let Ok((output, guards, releases)) = receiver.await else {
+        let Ok((output, releases)) = receiver.await else {
+            let name = leases[0].name();
             let message = format!("the work under lock {name:?} was stopped: its runtime was shut down");
             return Err(Error::lost(Some(LossReason::Abandoned), message));
         };
@@ -126,7 +130,7 @@ where
         // Ignore the results: a failed release is logged and retried in the background.
         releases.await;
         let value = output.unwrap_or_else(|panic| resume_unwind(panic));
-        Ok(Finished { value, loss: guards.iter().find_map(|guard| guard.known_loss()) })
+        Ok(Finished { value, loss: leases.iter().find_map(|lease| lease.known_loss()) })
     }
 }
 
@@ -161,8 +165,13 @@ fn start_task(task: impl Future<Output = ()> + Send + 'static) -> Result<()> {
 struct InUse(Vec<LockGuard>);
 
 impl InUse {
-    fn into_guards(mut self) -> Vec<LockGuard> {
-        mem::take(&mut self.0)
+    /// Starts the releases after the body has ended, and returns a future for their results.
+    ///
+    /// It releases nothing while the runtime is shutting down. The body may then have ended only because the task of
+    /// its database connection was cancelled first, with the commit still in flight.
+    fn release(mut self) -> impl Future<Output = Vec<Result<Release>>> + Send {
+        let guards = if is_runtime_shutting_down() { Vec::new() } else { mem::take(&mut self.0) };
+        LockGuard::release_all(&guards)
     }
 }
 

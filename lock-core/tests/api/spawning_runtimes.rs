@@ -1,7 +1,7 @@
 //! Where the body of `spawn` runs, and what happens if that runtime shuts down. In real time.
 use std::future::pending;
 use std::sync::Mutex;
-use std::sync::mpsc::{self, Sender};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
 
@@ -102,6 +102,34 @@ fn a_runtime_that_shuts_down_leaves_the_lock_to_expire() {
         // A released lease has no loss.
         assert_eq!(lease.lost().now_or_never(), Some(LossReason::Expired));
     }
+}
+
+/// One worker cancels the task of a database connection, while another is still polling the body that waits for it.
+#[test]
+fn a_body_that_the_shutdown_makes_return_leaves_the_lock_to_expire() {
+    let memory = MemoryBackend::new();
+    let locks = LockClient::new(memory.clone());
+    let guard = locks.lock("a").ttl(Duration::from_secs(1)).acquire_blocking().unwrap();
+    let lease = guard.lease();
+    let runtime = Builder::new_multi_thread().worker_threads(2).build().unwrap();
+    let (connection, response) = mpsc::channel::<()>();
+    runtime.spawn(pending::<()>().map(|()| drop(connection)));
+    let (committing, is_committing) = mpsc::channel();
+    let running = {
+        let _context = runtime.enter();
+        guard.spawn(async move |_| {
+            committing.send(()).unwrap();
+            // The check for a shutdown must not depend on the task's budget.
+            while tokio::task::coop::consume_budget().now_or_never().is_some() {}
+            response.recv_timeout(LONG)
+        })
+    };
+    is_committing.recv_timeout(LONG).unwrap();
+    drop(runtime);
+
+    assert_eq!(block_on(running).unwrap().value, Err(RecvTimeoutError::Disconnected));
+    let _next = LockClient::new(memory).lock("a").wait(LONG).acquire_blocking().unwrap();
+    assert_eq!(lease.lost().now_or_never(), Some(LossReason::Expired));
 }
 
 #[test]
