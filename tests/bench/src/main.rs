@@ -18,7 +18,7 @@ use clap::{Parser, ValueEnum};
 use lock_matrix::Kind;
 
 use crate::turns::Turns;
-use crate::workloads::{Settings, contended, held, overload, uncontended, variants, zookeeper_clients};
+use crate::workloads::{Settings, contended, held, overload, spawn, uncontended, variants, zookeeper_clients};
 
 /// Starts servers on loopback, runs each workload on each backend, and prints a Markdown table per workload.
 #[derive(Parser)]
@@ -59,6 +59,8 @@ enum Workload {
     Uncontended,
     /// The cost of options, shared locks and semaphores
     Variants,
+    /// The cost of running the work with `spawn`
+    Spawn,
     /// The CPU time and memory for many held locks
     Held,
     /// A busy client under overload and after outages
@@ -94,6 +96,7 @@ async fn main() {
             Workload::Contended => series.push(contended::run(&settings, long_turns, arguments.clients).await),
             Workload::Uncontended => series.extend(uncontended::run(&settings, short_turns).await),
             Workload::Variants => variants::run(&settings, short_turns).await,
+            Workload::Spawn => spawn::run(&settings, short_turns).await,
             Workload::Held => held::run(&settings).await,
             Workload::Overload => overload::run(&settings).await,
             Workload::ZookeeperClients => tokio::task::spawn_blocking(zookeeper_clients::run).await.unwrap(),

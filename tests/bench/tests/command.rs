@@ -17,11 +17,12 @@ fn bench(arguments: &str, chart: &Path) -> Output {
 fn it_prints_the_tables_of_the_performance_page_and_draws_their_ratios() {
     let directory = tempfile::tempdir().unwrap();
     let chart = directory.path().join("chart.svg");
-    let output = bench("contended uncontended variants --backends file --clients 2 --turns 1 --turn 100ms", &chart);
+    let output =
+        bench("contended uncontended variants spawn --backends file --clients 2 --turns 1 --turn 100ms", &chart);
     assert!(output.status.success(), "{output:?}");
     let printed = String::from_utf8(output.stdout).unwrap();
     let tables = Vec::from_iter(printed.split_terminator("\n\n").map(|table| Vec::from_iter(table.lines())));
-    assert_eq!(tables.len(), 3, "{printed}");
+    assert_eq!(tables.len(), 4, "{printed}");
     for table in &tables {
         let [head, _, row] = table[..] else { panic!("{printed}") };
         assert!(include_str!("../../../docs/backends/performance.md").contains(head), "{head}");

@@ -2,6 +2,7 @@
 pub(crate) mod contended;
 pub(crate) mod held;
 pub(crate) mod overload;
+pub(crate) mod spawn;
 pub(crate) mod uncontended;
 pub(crate) mod variants;
 pub(crate) mod zookeeper_clients;

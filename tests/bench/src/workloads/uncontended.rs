@@ -9,9 +9,9 @@ use crate::service::Service;
 use crate::table::{number, print_head, print_row, side_by_side};
 use crate::turns::{Turns, median, ratio_to_peer};
 
-const TASK_COUNTS: [usize; 2] = [1, 256];
+pub(super) const TASK_COUNTS: [usize; 2] = [1, 256];
 
-fn label(tasks: usize) -> String {
+pub(super) fn label(tasks: usize) -> String {
     if tasks == 1 { "1 task".to_owned() } else { format!("{tasks} tasks") }
 }
 
