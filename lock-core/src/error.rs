@@ -126,6 +126,7 @@ impl Error {
     #[must_use]
     pub(crate) fn after_body(mut self) -> Self {
         self.0.body_completed = true;
+        self.0.without_effect = false;
         self.followed_by("; ", "the work had completed")
     }
 

@@ -5,7 +5,8 @@ use tokio::task::coop::unconstrained;
 
 /// Returns whether this thread has a runtime that is shutting down.
 ///
-/// tokio has no API that reports this. But from before it cancels its first task, it cancels each new task immediately.
+/// tokio has no API that reports this. But a shutdown first closes the task list, which cancels each new task
+/// immediately, and only then cancels the existing ones.
 pub(crate) fn is_runtime_shutting_down() -> bool {
     let Ok(runtime) = Handle::try_current() else { return false };
     // A task that has used up its budget would otherwise see no result.

@@ -20,8 +20,8 @@ impl LockClient {
     /// keeps extending such a lock: call `drain` again, call [`close`](Self::close), or exit. If the process exits, the
     /// lock of a spawned body is freed as after a crash.
     ///
-    /// - A leader keeps its lock until its work returns, or until it [resigns](crate::Election::resign), which drops the
-    ///   work at any point. The campaign of a waiting candidate returns `Closed`.
+    /// - A leader keeps its lock until its work returns, or until it [resigns](crate::Election::resign), which drops
+    ///   the work at any point. The campaign of a waiting candidate returns `Closed`.
     /// - A periodic job finishes and records its current run. Its loop then returns `Closed`, unless it was
     ///   [stopped](crate::PeriodicJob::stop).
     /// - It does not wait for work whose lock has been lost.
@@ -73,8 +73,8 @@ impl LockClient {
     /// already sent can arrive after the release. To let the holders finish, use [`drain`](Self::drain).
     ///
     /// New calls and pending acquisitions fail. Held leases are marked as lost and released, regardless of
-    /// [`min_hold`](crate::Lock::min_hold). Returns the names of the locks that could not be released within `deadline`.
-    /// Those locks expire after their TTL.
+    /// [`min_hold`](crate::Lock::min_hold). Returns the names of the locks that could not be released within
+    /// `deadline`. Those locks expire after their TTL.
     ///
     /// Call it again to wait for the remaining releases. In a forked process it does nothing.
     ///

@@ -101,7 +101,7 @@ async fn a_job_whose_success_is_not_recorded_has_completed() {
         Ok::<_, ()>(())
     };
     let error = job("a").run_once(deny_record).await.unwrap_err();
-    assert!(error.kind() == ErrorKind::Denied && error.body_completed(), "{error}");
+    assert!(error.kind() == ErrorKind::Denied && error.body_completed() && !error.had_no_effect(), "{error}");
 
     let hang_record = async |_| {
         service.hang(Op::RaiseWatermark);

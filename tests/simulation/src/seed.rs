@@ -25,8 +25,8 @@ pub(crate) enum Family {
     /// A takeover delay without any fault. Each operation has its own process, which closes its client or exits at any
     /// step.
     Orderly,
-    /// Like `Far`, `Record` or `Takeover`. Most holders use `spawn`, their callers are often dropped, and rollouts drain
-    /// the clients.
+    /// Like `Far`, `Record` or `Takeover`. Most holders use `spawn`, their callers are often dropped, and rollouts
+    /// drain the clients.
     Handlers,
 }
 

@@ -24,7 +24,7 @@ fn main() -> ExitCode {
     let mut tests = Tests::default();
     tests.on_each_with(no_update_is_lost_or_applied_twice, SHORT).in_ci(&[Redis]);
     tests.on_each_with(no_update_is_lost_or_applied_twice, LONG).only(&[Redis, Etcd, Postgres]);
-    tests.on_each(no_update_is_lost_far_from_the_lock_service).only(&[Redis, Etcd, Postgres]);
+    tests.on_servers(no_update_is_lost_far_from_the_lock_service);
     tests.on_each(run_and_close_lose_updates_and_apply_requests_twice).only(&[Redis]).in_ci(&[Redis]);
     tests.on_each(a_shutdown_during_a_commit_needs_drain).only(&[Redis]).in_ci(&[Redis]);
     tests.run()
