@@ -18,20 +18,29 @@ const README: Pattern = ["spawn", "drain"];
 const SHORT: i32 = 240;
 const LONG: i32 = 20_000;
 
+/// A long run is split into this many tests, so that each ends well within the timeout of a test.
+const PARTS: i32 = 4;
+
 fn main() -> ExitCode {
     use Kind::{Etcd, Postgres, Redis};
 
     let mut tests = Tests::default();
-    tests.on_each_with(no_update_is_lost_or_applied_twice, SHORT).in_ci(&[Redis]);
-    tests.on_each_with(no_update_is_lost_or_applied_twice, LONG).only(&[Redis, Etcd, Postgres]);
+    tests.on_each(no_update_is_lost_or_applied_twice).in_ci(&[Redis]);
+    for part in 1..=PARTS {
+        tests.on_each_with(no_update_is_lost_in_a_long_run, part).only(&[Redis, Etcd, Postgres]);
+    }
     tests.on_servers(no_update_is_lost_far_from_the_lock_service);
     tests.on_each(run_and_close_lose_updates_and_apply_requests_twice).only(&[Redis]).in_ci(&[Redis]);
     tests.on_each(a_shutdown_during_a_commit_needs_drain).only(&[Redis]).in_ci(&[Redis]);
     tests.run()
 }
 
-async fn no_update_is_lost_or_applied_twice(kind: Kind, requests: i32) {
-    assert_correct(Deployment::start(kind).await, requests).await;
+async fn no_update_is_lost_or_applied_twice(kind: Kind) {
+    assert_correct(Deployment::start(kind).await, SHORT).await;
+}
+
+async fn no_update_is_lost_in_a_long_run(kind: Kind, _part: i32) {
+    assert_correct(Deployment::start(kind).await, LONG / PARTS).await;
 }
 
 async fn no_update_is_lost_far_from_the_lock_service(kind: Kind) {
