@@ -201,7 +201,8 @@ fn orderly(scenario: &mut Scenario, rng: &mut Rng) {
 }
 
 fn handlers(scenario: &mut Scenario, rng: &mut Rng) {
-    let adjust = pick(rng, &[far, far, record, takeover]);
+    let adjustments: [fn(&mut Scenario, &mut Rng); 4] = [far, far, record, takeover];
+    let adjust = pick(rng, &adjustments);
     adjust(scenario, rng);
     scenario.has_interruptions = true;
     scenario.kinds.push(pick(rng, &[Exclusive, Permit, Set]));
