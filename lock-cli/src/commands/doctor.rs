@@ -2,7 +2,7 @@
 use lock_config::Schemes;
 use lock_core::internal::printable;
 use lock_core::unstable::check_watermarks;
-use lock_core::{Error, ErrorKind, Finding, Level};
+use lock_core::{Error, ErrorKind, Finding, Level, LockClient};
 use serde_json::{Value, json};
 
 use crate::exit::{Failure, Status};
@@ -33,16 +33,7 @@ pub(crate) struct DoctorArgs {
 pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Status, Failure> {
     let service = Service::find(&args.service, schemes)?;
     let locks = service.open(schemes)?;
-    let mut findings = locks.preflight().await.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")]);
-    if findings.is_empty() {
-        findings.push(Finding::good("connection", "the service is reachable; this backend has no other checks"));
-    }
-    if worst(&findings) != Level::Refused {
-        findings.extend(check_watermarks(&locks).await);
-        findings.extend(service.check_history(schemes, &locks).await?);
-    }
-    findings.extend(service.check_requirements(&locks, &findings));
-    findings.extend(platform::diagnose().await);
+    let findings = diagnose(&service, &locks, schemes).await?;
     let address = service.address()?;
     if args.json {
         print_json(&to_json(&address, &findings))?;
@@ -51,6 +42,28 @@ pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Statu
     }
     locks.close(CLOSE_TIMEOUT).await;
     Ok(status(findings))
+}
+
+/// Returns what `lockctl doctor` would print.
+pub(super) async fn report(service: &Service, schemes: &Schemes) -> Result<String, Failure> {
+    let locks = service.open(schemes)?;
+    let findings = diagnose(service, &locks, schemes).await;
+    locks.close(CLOSE_TIMEOUT).await;
+    Ok(to_text(&service.address()?, &findings?))
+}
+
+async fn diagnose(service: &Service, locks: &LockClient, schemes: &Schemes) -> Result<Vec<Finding>, Failure> {
+    let mut findings = locks.preflight().await.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")]);
+    if findings.is_empty() {
+        findings.push(Finding::good("connection", "the service is reachable; this backend has no other checks"));
+    }
+    if worst(&findings) != Level::Refused {
+        findings.extend(check_watermarks(locks).await);
+        findings.extend(service.check_history(schemes, locks).await?);
+    }
+    findings.extend(service.check_requirements(locks, &findings));
+    findings.extend(platform::diagnose().await);
+    Ok(findings)
 }
 
 fn worst(findings: &[Finding]) -> Level {

@@ -38,6 +38,7 @@ pub(crate) fn register(tests: &mut Tests) {
         redis::a_command_always_has_time_for_the_tolerated_outage,
         redis::tokens_rise_over_lost_data,
         redis::a_denied_release_names_its_cause,
+        redis::a_failed_conformance_run_names_a_missing_permission,
         redis::each_trouble_has_its_status_and_no_output_has_the_password,
         redis::fencing_tokens_go_on_rising_when_locks_move_to_another_service_and_back,
         redis::the_doctor_says_what_is_wrong_with_a_server_and_what_it_means,

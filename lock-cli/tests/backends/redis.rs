@@ -74,6 +74,16 @@ pub(super) async fn a_denied_release_names_its_cause() {
     assert!(run.status == Some(0) && run.stderr.contains("release") && run.stderr.contains("permission"), "{run:?}");
 }
 
+pub(super) async fn a_failed_conformance_run_names_a_missing_permission() {
+    let server = start().await;
+    redis_command(&server, "ACL SETUSER default -publish").await;
+    let locks = Locks::at(format!("redis://{}", server.address()));
+    let passed = done(&mut locks.lockctl(&["conformance", "a_second_owner_is_refused"])).await;
+    assert!(passed.status == Some(0) && !passed.stderr.contains("doctor"), "{passed:?}");
+    let failed = done(&mut locks.lockctl(&["conformance", "the_next_in_the_queue_is_called"])).await;
+    assert!(failed.status == Some(101) && failed.stderr.contains("PUBLISH"), "{failed:?}");
+}
+
 pub(super) async fn the_doctor_says_what_is_wrong_with_a_server_and_what_it_means() {
     let server = start().await;
     let replica = start().await;

@@ -1,5 +1,7 @@
 //! The suite on an operator's own service.
 
+use lock_conformance::Need;
+
 use crate::support::{Locks, done};
 
 #[tokio::test]
@@ -14,7 +16,33 @@ async fn the_suite_runs_on_a_service_that_is_there() {
     assert_eq!(locks.json(&["list", "--json"]).await, serde_json::json!([]));
     let skipped = done(&mut locks.lockctl(&["conformance", "tokens_rise_over_a_restart"])).await;
     assert_eq!(skipped.status, Some(0), "{skipped:?}");
-    assert!(skipped.stdout.contains("ignored (needs the hook Service::with_restart)"), "{skipped:?}");
+    assert!(skipped.stdout.contains("ignored (needs to restart the service, which lockctl never does)"), "{skipped:?}");
+}
+
+#[tokio::test]
+async fn a_skip_reason_names_no_rust_api() {
+    let lacks_a_hook = |need: &Need| matches!(need, Need::Evict | Need::Look | Need::Link | Need::Restart);
+    let others = lock_conformance::cases().filter(|case| !case.needs().iter().any(lacks_a_hook));
+    let locks = Locks::new();
+    let mut suite = locks.lockctl(&["conformance", "--suite", "latest", "--", "--exact"]);
+    let skipped = done(suite.args(others.map(|case| format!("--skip={}", case.name())))).await;
+    let reasons = Vec::from_iter(skipped.stdout.lines().filter_map(|line| line.split_once("ignored (")));
+    assert!(skipped.stdout.contains(" 0 passed; 0 failed") && !reasons.is_empty(), "{skipped:?}");
+    assert_eq!(reasons.iter().find(|(_, reason)| reason.contains("::")), None);
+}
+
+#[tokio::test]
+async fn from_version_9_on_a_junit_test_is_not_named_after_the_address() {
+    for (version, has_address) in [("8", true), ("9", false)] {
+        let locks = Locks::new();
+        let xml = locks.path("report.xml").display().to_string();
+        done(&mut locks.lockctl(&["conformance", "a_second_owner_is_refused", "--suite", version, "--junit", &xml]))
+            .await;
+        let report = std::fs::read_to_string(&xml).unwrap();
+        assert_eq!(report.contains(r#"classname="file:/"#), has_address, "{report}");
+        assert_eq!(report.contains(r#"<testsuite name="file""#), !has_address, "{report}");
+        assert_eq!(report.contains(r#"classname="file""#), !has_address, "{report}");
+    }
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(Some(REDIS), tests![a_backend_that_bypasses_the_relay_is_refused, a_run_without_the_flag_mentions_it]);
     tests.on_servers(tls_verifies_the_name_of_the_server).in_ci(&[Redis, ZooKeeper, S3]);
     tests.on_servers(the_whole_suite_passes);
+    tests.on_each(a_run_says_if_it_has_not_checked_a_store).in_ci(&[Redis, S3]);
     tests.on_each(the_whole_suite_passes_over_tls).only(&[Redis]);
     tests.on_servers(the_cases_with_faults_pass_far_from_the_server);
     tests.on_each(a_case_is_retried_if_the_grants_of_its_process_arrive_too_late).only(&[Redis]);
@@ -89,8 +90,16 @@ async fn the_whole_suite_passes_over_tls(kind: Kind) {
     assert_no_case_lacks_a_link(&conform(&service.url(), &[]).await);
 }
 
+async fn a_run_says_if_it_has_not_checked_a_store(kind: Kind) {
+    let service = Deployment::start(kind).await;
+    let output = done(&mut Locks::at(service.url()).lockctl(&["conformance", "a_second_owner_is_refused"])).await;
+    assert_eq!(output.status, Some(0), "{output:?}");
+    let has_store = matches!(kind, Kind::MySql | Kind::Kubernetes | S3);
+    assert_eq!(output.stdout.contains("Suite::for_store"), has_store, "{output:?}");
+}
+
 fn assert_no_case_lacks_a_link(cases: &[Value]) {
-    let lacks_link = |case: &&Value| case["reason"].as_str().is_some_and(|reason| reason.contains("with_link"));
+    let lacks_link = |case: &&Value| case["reason"].as_str().is_some_and(|reason| reason.contains("network faults"));
     assert_eq!(cases.iter().find(lacks_link), None);
     assert!(cases.iter().any(|case| case["name"] == PARTITION && case["outcome"] == "passed"));
 }
@@ -131,5 +140,5 @@ async fn a_run_without_the_flag_mentions_it() {
     Shell::new().expect(&script, &service.url(), 0, "pass --network-faults").await;
     Shell::new().expect(&format!("{script} --fail-if-empty"), &service.url(), 1, "no conformance case ran").await;
     let local = done(&mut Locks::new().lockctl(&["conformance", PARTITION])).await;
-    assert!(local.stdout.contains("with_link") && !local.stdout.contains("--network-faults"), "{local:?}");
+    assert!(local.stdout.contains("cannot inject") && !local.stdout.contains("--network-faults"), "{local:?}");
 }

@@ -4,18 +4,26 @@ mod relays;
 
 use std::ffi::OsString;
 use std::fs;
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use lock_config::Schemes;
-use lock_conformance::{Service as Tested, Suite};
+use lock_config::unstable::urls_mut;
+use lock_conformance::unstable::{with_skip_reason, with_stable_name};
+use lock_conformance::{Need, Service as Tested, Suite};
 use lock_core::Backend;
+use lock_core::internal::printable;
 use tokio::runtime::Runtime;
 
 use self::faults::RelayedService;
+use super::doctor;
 use crate::exit::Failure;
 use crate::service::{CLOSE_TIMEOUT, Service, ServiceArgs};
+
+/// The exit status of a suite in which a case has failed.
+const CASE_FAILED: u8 = 101;
 
 /// Run the conformance suite against a service
 ///
@@ -27,8 +35,9 @@ use crate::service::{CLOSE_TIMEOUT, Service, ServiceArgs};
 /// as skipped. For a slow or distant service, set LOCK_CONFORMANCE_TIME_SCALE=3 to triple all waits. The exit status is
 /// 0 if no case failed, 101 if one did, and 1 for --fail-if-empty or if a report could not be written.
 ///
-/// A case is retried up to three times with longer TTLs if a lease has expired or the service was unavailable. Each
-/// retry is printed with its reason.
+/// A case is retried up to three times with longer TTLs if a lease has expired or the service was unavailable. From
+/// suite version 9 on, a control lock must also have been slow. Each retry is printed with its reason. If a case fails,
+/// the findings of `lockctl doctor` follow on standard error.
 #[derive(clap::Args, Debug)]
 pub(crate) struct ConformanceArgs {
     /// Run only cases whose names contain this string
@@ -107,11 +116,39 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
     if let Some(cases) = service.properties.iter().filter_map(|scheme| scheme.parallelism).min() {
         suite = suite.with_parallelism(cases.max(1));
     }
-    if could_relay {
-        let hint = "To run the cases that need Service::with_link, pass --network-faults.";
-        suite = lock_conformance::unstable::with_link_hint(suite, hint);
+    for (need, reason) in skip_reasons(could_relay) {
+        suite = with_skip_reason(suite, need, reason);
     }
-    Ok(suite.run_with(suite_arguments(args)))
+    let status = with_stable_name(suite, scheme_names(&service)).run_with(suite_arguments(args));
+    if status == ExitCode::from(CASE_FAILED) {
+        // A setting or a missing permission often explains the failures, and only doctor can name it.
+        let report = runtime.block_on(doctor::report(&service, schemes));
+        let report = report.unwrap_or_else(|failure| format!("{}\n", printable(&failure.message)));
+        // Standard output may be in a format that a program parses.
+        let _ = write!(io::stderr(), "\nThe findings of `lockctl doctor` for {report}");
+    }
+    Ok(status)
+}
+
+/// Returns why lockctl cannot meet the needs for which the suite would name a Rust API.
+fn skip_reasons(could_relay: bool) -> [(Need, &'static str); 4] {
+    let link = if could_relay {
+        "needs network faults: pass --network-faults"
+    } else {
+        "needs network faults, which lockctl cannot inject for this service"
+    };
+    [
+        (Need::Link, link),
+        (Need::Evict, "needs to delete a lock with the service's own tools, which lockctl does not have"),
+        (Need::Look, "needs to read a lock with the service's own tools, which lockctl does not have"),
+        (Need::Restart, "needs to restart the service, which lockctl never does"),
+    ]
+}
+
+/// Names the service without its host, port or path, which differ from one CI run to the next.
+fn scheme_names(service: &Service) -> String {
+    let mut config = service.config().clone();
+    Vec::from_iter(urls_mut(&mut config).map(|url| url.scheme().to_owned())).join(" to ")
 }
 
 /// Removes the reports of the previous run, so that a CI system does not publish them if this run ends early.

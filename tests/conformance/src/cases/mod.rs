@@ -81,6 +81,7 @@ mod tests {
             has_processes: false,
             has_paused_time: true,
             is_in_use: true,
+            skip_reasons: &[],
         };
         for number in 1..=10 {
             let group = format!("{number}_");

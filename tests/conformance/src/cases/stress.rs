@@ -18,7 +18,7 @@ use crate::process::pending_request::PendingRequest;
 use crate::process::protocol::{Command, Response};
 use crate::process::workloads::stress::StressWorkload;
 use crate::suite::case::cases;
-use crate::suite::failure::{AttemptFailure, Evidence, ensure, fail, too_slow};
+use crate::suite::failure::{AttemptFailure, Evidence, ensure, fail, fail_with_error, too_slow};
 use crate::trial::client_checks::LockChecks;
 use crate::{Seed, Trial};
 
@@ -63,6 +63,7 @@ async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, claims: Claims) {
         rounds: Some(ROUNDS),
         hold: Duration::from_millis(3),
         ttl: t.steady_ttl(),
+        expects_availability: t.version() >= 9,
         ..base_workload(t, seed, &names)
     };
     let prober = t.start_prober(&names);
@@ -74,15 +75,20 @@ async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, claims: Claims) {
         ensure!(left.is_empty(), "a client failed to release {left:?}; {seed}");
     }
     recorder.becomes(Became::Closed);
-    let grants = check_history(t, recorder.lines(), prober.finish(t).await, workload.ttl, seed);
+    let probed = prober.finish(t).await;
+    let grants = check_history(t, recorder.lines(), &probed, workload.ttl, seed);
     // Check the tasks' failures after the history, since a failure may be only the consequence of a violation that the
     // history shows.
     let failures = failures.into_iter().map(|failure| AttemptFailure::from(failure.into_panic()));
     // Prefer a final failure, so that a retryable one cannot hide it. `false` sorts before `true`.
     if let Some(failure) = failures.min_by_key(|failure| failure.is_retryable) {
+        if failure.is_retryable && t.version() >= 9 {
+            ensure_all_are_free(t, &names).await;
+        }
         std::panic::resume_unwind(Box::new(failure));
     }
     ensure_all_are_free(t, &names).await;
+    ensure_probes_succeeded(t, probed);
     let min_grants = workload.tasks * ROUNDS / 4;
     if grants < min_grants {
         too_slow(format_args!("only {grants} acquisitions succeeded, expected at least {min_grants}; {seed}"));
@@ -135,12 +141,17 @@ async fn run_processes(t: &Trial, seed: Seed, processes: usize, faults: usize, c
     let Limits { lives, late } = limits(t, ttl, Duration::ZERO);
     // Wait until the claims of the killed processes have expired.
     t.clock().sleep_until(last_fault + late + lives).await;
-    check_history(t, pool.lines, prober.finish(t).await, ttl, seed);
+    let probed = prober.finish(t).await;
+    check_history(t, pool.lines, &probed, ttl, seed);
+    // Late grants explain the tasks that failed, since their waits have timed out.
+    ensure!(has_only_late_grants || failures.is_empty(), "{}; {seed}", failures.join("; "));
+    if !has_only_late_grants || t.version() >= 9 {
+        ensure_all_are_free(t, &names).await;
+    }
     if has_only_late_grants {
         too_slow(format_args!("grants arrive after their TTL; failed tasks: {failures:?}; {seed}"));
     }
-    ensure!(failures.is_empty(), "{}; {seed}", failures.join("; "));
-    ensure_all_are_free(t, &names).await;
+    ensure_probes_succeeded(t, probed);
 }
 
 const PROCESSES: usize = 8;
@@ -260,7 +271,12 @@ impl<'a> ProcessPool<'a> {
         for mut worker in std::mem::take(&mut self.processes) {
             let at = Location::caller();
             match worker.request.response(at).await {
-                Response::StressEnded { failure } => failures.extend(failure),
+                Response::StressEnded { failure, unreleased } => {
+                    failures.extend(failure);
+                    if !unreleased.is_empty() && self.t.version() >= 9 {
+                        failures.push(format!("a process failed to release {unreleased:?}"));
+                    }
+                }
                 other => worker.request.fail(at, "its workload to finish", &other),
             }
             let exited_at = worker.process.exit().await;
@@ -286,17 +302,31 @@ fn base_workload(t: &Trial, seed: Seed, names: &[LockName]) -> StressWorkload {
         hold: Duration::ZERO,
         wait: t.wait_limit() * 4,
         has_readers: false,
+        expects_availability: false,
     }
 }
 
 /// Fails the case if the history violates an invariant. Returns the number of grants.
-fn check_history(t: &Trial, lines: Vec<Line>, probed: ProbeResults, ttl: Duration, seed: Seed) -> usize {
-    let probes = probed.probes.into_iter().map(Line::from);
+fn check_history(t: &Trial, lines: Vec<Line>, probed: &ProbeResults, ttl: Duration, seed: Seed) -> usize {
+    let probes = probed.probes.iter().cloned().map(Line::from);
     let history = History::new(lines.into_iter().chain(probes));
     let mut violations = history.violations();
     violations.extend(history.ghosts(&limits(t, ttl, probed.lag)));
     ensure!(violations.is_empty(), "the history violates invariants; {seed}\n  {}", Violation::summary(&violations));
     history.grants()
+}
+
+/// A probe that failed could have seen a violation.
+fn ensure_probes_succeeded(t: &Trial, probed: ProbeResults) {
+    if let Some(error) = probed.error
+        && t.version() >= 9
+    {
+        fail_with_error(
+            error.kind(),
+            Location::caller(),
+            format!("failed to read the holders of a busy lock: {error}"),
+        );
+    }
 }
 
 /// Returns how long a grant of `ttl` may remain visible, on a machine that stalled for up to `lag`.

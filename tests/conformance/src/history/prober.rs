@@ -1,7 +1,7 @@
 //! Polls the service for the holders of locks, and records the results as probes.
 use std::time::Duration;
 
-use lock_core::{Backend, BootTime, Holder, LockName, Mode, OwnerId, Result};
+use lock_core::{Backend, BootTime, Error, Holder, LockName, Mode, OwnerId, Result};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -23,6 +23,8 @@ pub(crate) struct Prober {
 #[derive(Debug, Default)]
 pub(crate) struct ProbeResults {
     pub(crate) probes: Vec<Probe>,
+    /// The error of the last read that failed, and so observed nothing.
+    pub(crate) error: Option<Error>,
     /// The longest scheduling delay that the prober measured on this machine.
     pub(crate) lag: Duration,
 }
@@ -39,13 +41,15 @@ impl Trial {
             while stopped.try_recv() == Err(oneshot::error::TryRecvError::Empty) {
                 for name in &names {
                     let sent = trial.clock().now();
-                    // A failed request observes nothing, so it is not recorded.
-                    if let Ok(holders) = trial.read_holders(&backend, name).await {
-                        let seen = holders.iter().map(|holder| holder.token).collect();
-                        let is_shared = holders.iter().any(|holder| holder.mode == Mode::Shared);
-                        let probe = Probe::new(sent, trial.clock().now(), name.clone(), seen);
-                        let readers = if is_shared { holders.iter().map(owner_id).collect() } else { Vec::new() };
-                        results.probes.push(Probe { is_shared, readers, ..probe });
+                    match trial.read_holders(&backend, name).await {
+                        Ok(holders) => {
+                            let seen = holders.iter().map(|holder| holder.token).collect();
+                            let is_shared = holders.iter().any(|holder| holder.mode == Mode::Shared);
+                            let probe = Probe::new(sent, trial.clock().now(), name.clone(), seen);
+                            let readers = if is_shared { holders.iter().map(owner_id).collect() } else { Vec::new() };
+                            results.probes.push(Probe { is_shared, readers, ..probe });
+                        }
+                        Err(error) => results.error = Some(error),
                     }
                     results.probes.extend(trial.probe_with_hook(name).await);
                 }

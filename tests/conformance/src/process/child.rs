@@ -20,6 +20,7 @@ use crate::process::workloads::stress::StressWorkload;
 use crate::suite::failure::AttemptFailure;
 use crate::suite::time_scale::TimeScale;
 use crate::trial::instance::Instance;
+use crate::trial::monitor::Monitor;
 
 /// The environment variable that makes this binary run as a child process. Its value is the service's address.
 pub(crate) const ADDRESS: &str = "LOCK_CONFORMANCE_PROCESS";
@@ -52,6 +53,8 @@ pub(crate) fn serve(backend: Instance) -> ExitCode {
         return ExitCode::FAILURE;
     }
     let clock = Clock::system();
+    let monitor = Monitor::new(clock.clone(), |message| write_output(&Output::Violation(message)));
+    let backend = backend.with_monitor(&Arc::new(monitor));
     // The parent has set the environment variable to the time scale of its current attempt.
     let time_scale = TimeScale::from_environment();
     let defaults = Timeouts::default();
@@ -204,7 +207,7 @@ impl Executor {
         }
         let failure =
             failures.into_iter().next().map(|task| AttemptFailure::from(task.into_panic()).failure.to_string());
-        Response::StressEnded { failure }
+        Response::StressEnded { failure, unreleased }
     }
 
     fn lock(&self, name: &LockName, ttl: Duration) -> Lock {

@@ -2,7 +2,7 @@
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
 use std::process::ChildStdout;
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 
 use lock_core::internal::lock;
 use lock_core::{BootTime, Clock};
@@ -23,8 +23,15 @@ pub(super) struct Inbox {
     pub(super) last_late_grant: Option<BootTime>,
 }
 
-/// Forwards the child's responses to `inbox` and its history to `record`, until the child exits.
-pub(super) fn read_output(pid: Pid, stdout: ChildStdout, inbox: &Mutex<Inbox>, mut record: impl FnMut(Line)) {
+/// Forwards the child's responses to `inbox`, its history to `record` and its first violation to `violation`, until the child
+/// exits.
+pub(super) fn read_output(
+    pid: Pid,
+    stdout: ChildStdout,
+    inbox: &Mutex<Inbox>,
+    violation: &OnceLock<String>,
+    mut record: impl FnMut(Line),
+) {
     let mut stdout = BufReader::new(stdout);
     let mut line = String::new();
     let reason = loop {
@@ -37,6 +44,7 @@ pub(super) fn read_output(pid: Pid, stdout: ChildStdout, inbox: &Mutex<Inbox>, m
         }
         match serde_json::from_str(&line) {
             Ok(Output::History(entry)) => record(entry),
+            Ok(Output::Violation(message)) => _ = violation.set(message),
             Ok(Output::LateGrant) => lock(inbox).last_late_grant = Some(Clock::system().now()),
             Ok(Output::Response { number, response }) => {
                 let sender = lock(inbox).pending.get(&number).cloned();

@@ -66,7 +66,8 @@ impl Trial {
         let inbox = Arc::<Mutex<Inbox>>::default();
         let reader_inbox = Arc::clone(&inbox);
         let pid = Pid::from_child(&child);
-        let reader = std::thread::spawn(move || read_output(pid, stdout, &reader_inbox, record));
+        let violation = self.violation_cell();
+        let reader = std::thread::spawn(move || read_output(pid, stdout, &reader_inbox, &violation, record));
         let label = self.next_contender_label().replace("contender", "process");
         let name = self.name().clone();
         let ttl = self.long_ttl();

@@ -56,6 +56,8 @@ pub(crate) enum Output {
     History(Line),
     /// A grant has arrived after its TTL. A waiting client discards such a grant, and retries.
     LateGrant,
+    /// A report of the process's [`Monitor`](crate::trial::monitor::Monitor).
+    Violation(String),
 }
 
 /// The progress or the result of a command.
@@ -84,5 +86,7 @@ pub(crate) enum Response {
     /// The stress workload has ended, with its first failure if it had one.
     StressEnded {
         failure: Option<String>,
+        /// The locks that its client failed to release.
+        unreleased: Vec<LockName>,
     },
 }

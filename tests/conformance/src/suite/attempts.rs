@@ -2,15 +2,21 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, PoisonError};
 
+use lock_core::internal::lock;
 use tokio::runtime::{Builder, Runtime};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
+use crate::suite::control::Control;
 use crate::suite::failure::{AttemptFailure, Evidence, Failure, Outcome};
 use crate::suite::time_scale::TimeScale;
+use crate::trial::Settings;
 use crate::{Case, Need, Suite, Trial};
 
 /// The maximum number of attempts at a case on a machine that is too slow. Each retry doubles the TTLs and timeouts.
 const MAX_ATTEMPTS: usize = 4;
+
+/// The machine counts as slow if the shortest lease does not last for this many cycles of the control lock.
+const CYCLES_PER_LEASE: u32 = 6;
 
 impl Suite {
     /// Runs a case. Before each retry, calls `on_retry` with the failure of the previous attempt.
@@ -76,8 +82,12 @@ impl Suite {
             // other runtimes, so start a new service inside this runtime.
             let service = if self.paused_time { (self.start)().map(Arc::new) } else { self.service() };
             let service = service.map_err(|reason| Failure::new(Evidence::Panic, reason))?;
-            Trial::new(service, time_scale, self.paused_time, self.version)
+            let Self { paused_time, version, is_strict, .. } = *self;
+            Trial::new(service, Settings { time_scale, paused_time, version, is_strict })
         };
+        let needs_evidence = self.version >= 9 && !self.is_strict;
+        let control = if needs_evidence && !self.paused_time { Some(self.control(&trial)) } else { None };
+        let start = Instant::now();
         let limit = time_scale.case_timeout(trial.capabilities());
         let body = async {
             trial.outlast_lock_delay().await;
@@ -87,16 +97,38 @@ impl Suite {
             let finished = runtime.block_on(async { timeout(limit, body).await });
             finished.map_err(|_| Failure::new(Evidence::Silence, format!("the case timed out after {limit:?}")))
         };
-        let result = match catch_unwind(AssertUnwindSafe(run)) {
+        let mut result = match catch_unwind(AssertUnwindSafe(run)) {
             Ok(finished) => finished.map_err(AttemptFailure::from),
             Err(panic) => Err(AttemptFailure::from(panic)),
         };
+        // A violation decides the attempt, unless the case has found a wrong result itself.
+        if let Some(message) = trial.violation()
+            && !is_wrong_result(&result)
+        {
+            result = Err(Failure::new(Evidence::Answer, message).into());
+        }
+        if let Err(failed @ AttemptFailure { is_retryable: true, .. }) = &mut result
+            && needs_evidence
+        {
+            runtime.block_on(weigh_evidence(failed, &trial, control.as_deref(), start));
+        }
         runtime.block_on(trial.end());
         runtime.shutdown_background();
         result.map_err(|failed| {
             let failure = Failure { story: trial.call_log().lines(), ..failed.failure };
             AttemptFailure { failure, ..failed }
         })
+    }
+
+    /// Returns the control of the attempts that are running, or starts one.
+    fn control(&self, trial: &Trial) -> Arc<Control> {
+        let mut shared = lock(&self.control);
+        if let Some(control) = shared.upgrade() {
+            return control;
+        }
+        let control = Arc::new(Control::start(Arc::clone(trial.service()), trial.steady_ttl()));
+        *shared = Arc::downgrade(&control);
+        control
     }
 
     fn runtime(&self) -> Runtime {
@@ -106,4 +138,25 @@ impl Suite {
         let runtime = builder.enable_all().build();
         runtime.expect("failed to build a tokio runtime")
     }
+}
+
+fn is_wrong_result(result: &Result<(), AttemptFailure>) -> bool {
+    result.as_ref().is_err_and(|failed| !failed.is_retryable && failed.failure.evidence != Evidence::Silence)
+}
+
+/// Makes a retryable failure final unless the control lock was slow since `start`, and adds the evidence to its
+/// message. There is no control on paused time, which the machine's speed does not affect.
+async fn weigh_evidence(failed: &mut AttemptFailure, trial: &Trial, control: Option<&Control>, start: Instant) {
+    let Some(control) = control else {
+        failed.is_retryable = false;
+        failed.failure.message += " (not retried, since time is paused)";
+        return;
+    };
+    let slowest = control.slowest_since(start, trial.wait_limit()).await;
+    failed.is_retryable = slowest >= trial.ttl() / CYCLES_PER_LEASE;
+    failed.failure.message += &if failed.is_retryable {
+        format!(" (the machine or service is slow: a control lock took up to {slowest:.0?})")
+    } else {
+        format!(" (not retried, since a control lock took at most {slowest:.0?})")
+    };
 }

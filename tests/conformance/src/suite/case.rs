@@ -53,7 +53,7 @@ impl Case {
 
     fn unmet(&self, environment: &Environment<'_>, is_relevant: impl Fn(Need) -> bool) -> Option<String> {
         let unmet = self.needs.iter().filter(|need| is_relevant(**need) && !need.is_met_by(environment));
-        let unmet: Vec<_> = unmet.map(Need::to_string).collect();
+        let unmet: Vec<_> = unmet.map(|need| environment.skip_reason(*need)).collect();
         if unmet.is_empty() { None } else { Some(unmet.join(", ")) }
     }
 }

@@ -99,12 +99,12 @@ pub(crate) fn is_expiry(kind: ErrorKind, message: &str) -> bool {
 /// Ends this attempt, so that the case is retried with longer TTLs and timeouts. `reason` describes what happened too
 /// late.
 ///
-/// A retry can hide an intermittent fault in the backend. The caller must therefore have evidence of slowness: a lease
-/// has expired, or a measured duration is too long. Before calling this, the caller must also check every result that
-/// slowness cannot explain.
+/// A retry can hide an intermittent fault in the backend. The caller must therefore have seen something happen late: a
+/// lease has expired, or a measured duration is too long. Before calling this, the caller must also check every result
+/// that slowness cannot explain. From suite version 9 on, the control lock decides whether the machine was to blame.
 #[track_caller]
 pub(crate) fn too_slow(reason: impl fmt::Display) -> ! {
-    let message = format!("the machine or service is too slow for this case: {reason}");
+    let message = format!("the backend, the service or the machine is too slow for this case: {reason}");
     let failure = Failure { at: Some(Location::caller()), ..Failure::new(Evidence::Silence, message) };
     resume_unwind(Box::new(AttemptFailure { failure, is_retryable: true }))
 }

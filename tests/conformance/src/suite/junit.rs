@@ -31,7 +31,9 @@ fn write_suite(xml: &mut Xml, suite: &Suite, results: &Results) -> io::Result<()
     cases.sort_by(|a, b| a.name.cmp(&b.name));
     let count = |tag| cases.iter().filter(|case| outcome_tag(&case.outcome) == Some(tag)).count().to_string();
     let time: Duration = cases.iter().map(|case| case.duration).sum();
-    let name = sanitize(&suite.name);
+    // CI systems identify a test by these names, so an older suite version keeps the ones that they know.
+    let stable_name = suite.stable_name.as_ref().filter(|_| suite.version >= 9);
+    let name = sanitize(stable_name.unwrap_or(&suite.name));
     let element = xml.create_element("testsuite").with_attributes([
         ("name", name.as_str()),
         ("tests", &cases.len().to_string()),

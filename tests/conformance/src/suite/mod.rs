@@ -3,6 +3,7 @@
 mod arguments;
 mod attempts;
 pub(crate) mod case;
+mod control;
 pub(crate) mod expected_skips;
 pub(crate) mod failure;
 mod former_names;
@@ -21,23 +22,24 @@ mod tests;
 pub(crate) mod time_scale;
 
 use std::fmt;
-use std::sync::{Arc, OnceLock, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, RwLock, Weak};
 use std::time::Duration;
 
 use lock_core::{Backend, Capabilities};
 
+use crate::suite::control::Control;
 use crate::suite::failure::Outcome;
 use crate::suite::need::Environment;
 use crate::suite::time_scale::TimeScale;
 use crate::trial::instance::Instance;
-use crate::{Case, Service, cases};
+use crate::{Case, Need, Service, cases};
 
 /// How many cases run concurrently by default. Cases do not interfere with each other, because they use different lock
 /// names. They also cause little load, because they mostly wait for leases to expire.
 const DEFAULT_PARALLELISM: usize = 16;
 
 /// The cases that need all servers to be up, because they delete a watermark or read a queue. This requirement is not
-/// expressed as a [`Need`](crate::Need), because the needs of a case must not change once the case has been released.
+/// expressed as a [`Need`], because the needs of a case must not change once the case has been released.
 const CASES_FOR_ALL_SERVERS: [&str; 4] = [
     "looking::waiters_are_listed_unless_that_is_unsupported",
     "once_per_period::a_period_in_the_future_is_an_error_until_it_is_reset",
@@ -54,8 +56,10 @@ pub struct Suite {
     /// The names of the cases that the backend is expected to skip, or `None` if skips are not checked.
     pub(crate) expected_skips: Option<Vec<String>>,
     has_store: bool,
-    /// A line that is added to the summary if a case was skipped because the service has no link hook.
-    pub(crate) link_hint: Option<&'static str>,
+    /// Skip reasons that replace the text of a need.
+    pub(crate) skip_reasons: Vec<(Need, &'static str)>,
+    /// A name that stays the same from run to run, if `name` does not.
+    pub(crate) stable_name: Option<String>,
     pub(crate) is_in_use: bool,
     is_degraded: bool,
     is_strict: bool,
@@ -66,6 +70,8 @@ pub struct Suite {
     /// A restart of the service would disturb all other cases. A case that restarts the service therefore holds this
     /// lock for writing, and every other case holds it for reading.
     restart_lock: RwLock<()>,
+    /// Runs as long as an attempt uses it.
+    control: Mutex<Weak<Control>>,
 }
 
 type Start = Box<dyn Fn() -> Result<Service, String> + Send + Sync>;
@@ -75,7 +81,7 @@ pub(crate) type Connect = Box<dyn Fn(&str) -> Instance + Send + Sync>;
 
 impl Suite {
     /// The latest suite version in this release of the crate.
-    pub const VERSION: u32 = 8;
+    pub const VERSION: u32 = 9;
 
     /// Creates a suite for a backend whose service is already running.
     ///
@@ -147,7 +153,8 @@ impl Suite {
             connect: None,
             expected_skips: Some(Vec::new()),
             has_store: false,
-            link_hint: None,
+            skip_reasons: Vec::new(),
+            stable_name: None,
             is_in_use: false,
             is_degraded: false,
             is_strict: false,
@@ -156,6 +163,7 @@ impl Suite {
             time_scale: TimeScale::from_environment(),
             paused_time: false,
             restart_lock: RwLock::new(()),
+            control: Mutex::default(),
         }
     }
 
@@ -215,8 +223,9 @@ impl Suite {
     /// Fails a case instead of retrying it, as `--strict` does.
     ///
     /// By default, a case is retried up to three times with longer TTLs if a lease has expired or the service was
-    /// unavailable, since a slow machine can cause either. However, the retries can also hide a backend that is
-    /// intermittently unavailable.
+    /// unavailable, since a slow machine can cause either. From suite version 9 on, that happens only if a control lock
+    /// was slow at the same time. On a busy machine, the retries can still hide a backend that is intermittently
+    /// unavailable.
     #[must_use]
     pub fn with_strict_mode(mut self) -> Self {
         self.is_strict = true;
@@ -335,7 +344,16 @@ impl Suite {
             has_processes,
             has_paused_time: self.paused_time,
             is_in_use: self.is_in_use,
+            skip_reasons: &self.skip_reasons,
         }))
+    }
+
+    /// Returns whether the backend is built on a store whose own cases this suite does not have.
+    fn omits_store_cases(&self) -> bool {
+        // Unlike the backend's type, its debug output is visible through an `Arc<dyn Backend>` and most wrappers.
+        let is_on_a_store =
+            |service: Arc<Service>| format!("{:?}", (service.open)(Duration::ZERO)).contains("RecordBackend");
+        !self.has_store && self.service().is_ok_and(is_on_a_store)
     }
 
     fn service(&self) -> Result<Arc<Service>, String> {

@@ -62,6 +62,17 @@ pub(crate) struct Environment<'a> {
     pub(crate) has_processes: bool,
     pub(crate) has_paused_time: bool,
     pub(crate) is_in_use: bool,
+    /// Skip reasons that replace the text of a need.
+    pub(crate) skip_reasons: &'a [(Need, &'static str)],
+}
+
+impl Environment<'_> {
+    pub(crate) fn skip_reason(&self, need: Need) -> String {
+        match self.skip_reasons.iter().find(|(replaced, _)| *replaced == need) {
+            Some((_, reason)) => (*reason).to_owned(),
+            None => need.to_string(),
+        }
+    }
 }
 
 impl Need {

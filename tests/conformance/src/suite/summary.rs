@@ -2,10 +2,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
+use crate::Suite;
 use crate::suite::case::NOT_CHECKED;
 use crate::suite::failure::Failure;
 use crate::suite::results::{CaseResult, Results};
-use crate::{Need, Suite};
+
+const STORE_HINT: &str = "This backend is built on a store, whose own rules were not checked. To check them, write a \
+                          Rust test with Suite::for_store: see docs/reference/conformance-suite.md.";
 
 /// Reports a retry on standard error. A write error is ignored, since standard error may be closed.
 pub(super) fn print_retry(case: &str, failure: &Failure) {
@@ -18,9 +21,8 @@ pub(super) fn render(suite: &Suite, results: &Results) -> Vec<String> {
     let all_cases = results.cases();
     let (newer, cases): (Vec<_>, Vec<_>) = all_cases.iter().partition(|case| case.since > suite.version);
     let mut lines = skips(&cases);
-    let lacks_link = |case: &&CaseResult| case.skip_reason() == Some(&Need::Link.to_string());
-    if cases.iter().any(lacks_link) {
-        lines.extend(suite.link_hint.map(str::to_owned));
+    if cases.iter().any(|case| case.attempts() > 0) && suite.omits_store_cases() {
+        lines.push(STORE_HINT.to_owned());
     }
     lines.extend(unchecked_rules(&cases));
     lines.extend(retries(&cases));

@@ -97,6 +97,64 @@ fn a_case_that_finds_the_machine_too_slow_is_retried_with_longer_ttls() {
     assert!(error.contains("nothing is quick enough"), "{error}");
 }
 
+/// A case that is too slow until its TTL has been doubled once.
+fn slow_at_first() -> Case {
+    case(&[], |t| {
+        Box::pin(async {
+            if t.ttl() < Duration::from_millis(600) {
+                too_slow("something came too late");
+            }
+        })
+    })
+}
+
+fn on_paused_time(version: u32) -> Suite {
+    let start = || {
+        let store = MemoryBackend::new();
+        Ok::<_, String>(move || store.clone())
+    };
+    Suite::starting("memory", start).with_paused_time().with_version(version)
+}
+
+#[test]
+fn from_version_9_on_nothing_is_retried_on_paused_time() {
+    assert!(matches!(on_paused_time(8).outcome(&slow_at_first()), Outcome::Passed));
+    let error = message(on_paused_time(9).run_case(&slow_at_first(), |retry| panic!("{retry}")));
+    assert!(error.ends_with("something came too late (not retried, since time is paused)"), "{error}");
+}
+
+#[test]
+fn from_version_9_on_a_fast_control_lock_rules_out_a_retry() {
+    // At this scale, the control lock would have to take 50 s.
+    let suite = memory().with_version(9).with_time_scale(1000.0);
+    let always_slow = case(&[], |_| Box::pin(async { too_slow("a fixed pause") }));
+    let error = message(suite.run_case(&always_slow, |retry| panic!("{retry}")));
+    assert!(error.contains("a fixed pause (not retried, since a control lock took at most"), "{error}");
+}
+
+#[test]
+fn a_violation_in_the_background_is_not_hidden_by_a_pass_or_a_retry() {
+    /// Deletes a grant without the suite's knowledge, and ignores what its holder is told.
+    async fn loses_a_grant(t: &Trial) {
+        let mut holder = t.contender();
+        holder.acquires().await;
+        (t.service().open)(Duration::ZERO).force_release(t.name(), None).await.unwrap();
+        let _ = holder.backend().extend(&holder.claim()).await;
+    }
+    let passes = case(&[], |t| Box::pin(loses_a_grant(t)));
+    let is_slow = case(&[], |t| {
+        Box::pin(async {
+            loses_a_grant(t).await;
+            too_slow("a late response")
+        })
+    });
+    assert!(matches!(memory().with_version(8).outcome(&passes), Outcome::Passed));
+    for case in [passes, is_slow] {
+        let error = message(memory().with_version(9).run_case(&case, |retry| panic!("{retry}")));
+        assert!(error.starts_with("extend returned Lost"), "{error}");
+    }
+}
+
 #[test]
 fn a_panic_of_the_evict_hook_is_retried_only_if_the_lease_may_have_expired() {
     let evicts = case(&[Need::Evict], |t| Box::pin(t.evict_holder()));

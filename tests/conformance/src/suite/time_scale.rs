@@ -15,7 +15,7 @@ pub(crate) struct TimeScale {
 pub(crate) const VARIABLE: &str = "LOCK_CONFORMANCE_TIME_SCALE";
 
 /// The shortest TTL that any case uses. With a shorter TTL, a busy machine's scheduling delays could outlast the lease.
-const SHORT_TTL: Duration = Duration::from_millis(300);
+pub(crate) const SHORT_TTL: Duration = Duration::from_millis(300);
 
 /// A TTL at which automatic extensions arrive in time. lock-core extends a lease within a third of its TTL, and a third
 /// of this value far exceeds a busy machine's scheduling delays.

@@ -15,6 +15,7 @@ use crate::Trial;
 use crate::suite::failure::{CallSite, Evidence, fail, too_slow};
 use crate::trial::cancellation::cancel_after_polls;
 use crate::trial::instance::Instance;
+use crate::trial::timing::valid_until;
 
 /// If a release takes this long, the backend may have resent it. When the second copy finds no grant, the backend
 /// cannot always determine whether the first copy or a force-release removed the grant. It may then return `Released`
@@ -306,7 +307,7 @@ impl Contender {
     /// Panics if the contender was never granted the lock.
     pub(crate) fn valid_until(&self) -> BootTime {
         let grant = self.last_grant.expect("the contender was never granted the lock");
-        self.trial.valid_until(grant.sent, grant.ttl)
+        valid_until(grant.sent, grant.ttl)
     }
 
     fn record_grant(&mut self, grant: GrantTiming) {
@@ -316,7 +317,7 @@ impl Contender {
     }
 
     fn may_have_expired_by(&self, time: BootTime) -> bool {
-        self.last_grant.is_some_and(|grant| self.trial.valid_until(grant.sent, grant.ttl) < time)
+        self.last_grant.is_some_and(|grant| valid_until(grant.sent, grant.ttl) < time)
     }
 
     /// Marks the claim as in doubt, because a call got no response or is about to be made and might get none.

@@ -9,6 +9,7 @@ use crate::suite::failure::AttemptFailure;
 use crate::suite::network::Link;
 use crate::suite::service::Entry;
 use crate::trial::instance::Instance;
+use crate::trial::timing::valid_until;
 use crate::{Contender, Trial};
 
 pub(crate) const UNDECLARED_HOOK: &str = "the case uses a hook that it does not declare as a need";
@@ -16,13 +17,14 @@ pub(crate) const UNDECLARED_HOOK: &str = "the case uses a hook that it does not 
 impl Trial {
     /// Deletes the holder of the case's lock from the service. The holder's TTL must be at least [`Self::double_ttl`].
     pub(crate) async fn evict_holder(&self) {
+        self.monitor.allow_losses();
         let service = Arc::clone(&self.service);
         let name = self.name().clone();
         let eviction = tokio::spawn(async move { (service.evict.as_ref().expect(UNDECLARED_HOOK))(name).await });
         if let Err(error) = eviction.await {
             // The hook is allowed to panic if the lease expired before the hook ran. So retry the case if the attempt
             // has lasted long enough for the lease to have expired.
-            let is_retryable = self.clock().now() >= self.valid_until(self.call_log().start(), self.double_ttl());
+            let is_retryable = self.clock().now() >= valid_until(self.call_log().start(), self.double_ttl());
             resume_unwind(Box::new(AttemptFailure { is_retryable, ..AttemptFailure::from(error.into_panic()) }));
         }
     }
@@ -34,6 +36,7 @@ impl Trial {
 
     /// Crashes the service, restarts it, and waits for the end of any lock delay.
     pub(crate) async fn restart_service(&self) {
+        self.monitor.allow_losses();
         (self.service().restart.as_ref().expect(UNDECLARED_HOOK))(()).await;
         self.outlast_lock_delay().await;
     }
@@ -41,7 +44,8 @@ impl Trial {
     /// Returns a backend instance that reaches the service over a dedicated link, and that link. The caller has to
     /// close the instance.
     pub(crate) fn backend_over_link(&self) -> (Instance, Link) {
-        (self.service().link.as_ref().expect(UNDECLARED_HOOK))(self.next_clock_offset())
+        let (backend, link) = (self.service().link.as_ref().expect(UNDECLARED_HOOK))(self.next_clock_offset());
+        (backend.with_monitor(&self.monitor), link)
     }
 
     /// Returns a contender for the case's lock, and the dedicated link over which it reaches the service.

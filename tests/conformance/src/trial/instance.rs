@@ -12,6 +12,8 @@ use lock_core::{
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::trial::monitor::Monitor;
+
 /// One backend instance of any type. A contender or client uses it, and the trial closes it at the end.
 #[derive(Clone, Debug)]
 pub(crate) struct Instance {
@@ -23,6 +25,7 @@ pub(crate) struct Instance {
     late_grant: Arc<Notify>,
     /// The number of cancelled calls. Each one allows one later call to return `Unavailable`.
     cancellations: Arc<AtomicUsize>,
+    monitor: Arc<Monitor>,
 }
 
 impl Instance {
@@ -33,7 +36,13 @@ impl Instance {
             acquire_responses: watch::Sender::new(0),
             late_grant: Arc::default(),
             cancellations: Arc::default(),
+            monitor: Arc::new(Monitor::new(Clock::system(), drop)),
         }
+    }
+
+    /// Shows the instance's calls to `monitor`, instead of to one whose reports are dropped.
+    pub(crate) fn with_monitor(self, monitor: &Arc<Monitor>) -> Self {
+        Self { monitor: Arc::clone(monitor), ..self }
     }
 
     /// Runs `call` with the instance's clock offset, as if on another host.
@@ -44,7 +53,7 @@ impl Instance {
 
     async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
         let sent = Instant::now();
-        let result = self.with_skew(claim.try_acquire_on(&*self.backend)).await;
+        let result = self.monitor.acquire(claim, self.with_skew(claim.try_acquire_on(&*self.backend))).await;
         if matches!(&result, Ok(Attempt::Granted(grant)) if sent.elapsed() >= grant.ttl) {
             self.late_grant.notify_one();
         }
@@ -99,19 +108,19 @@ impl Backend for Instance {
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
-        self.with_skew(self.backend.extend(claim)).await
+        self.monitor.extend(claim, self.with_skew(self.backend.extend(claim))).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        self.with_skew(self.backend.release(claim)).await
+        self.monitor.release(claim, self.with_skew(self.backend.release(claim))).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        self.with_skew(self.backend.inspect(name)).await
+        self.monitor.other("inspect", self.with_skew(self.backend.inspect(name))).await
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.with_skew(self.backend.holders(name)).await
+        self.monitor.other("holders", self.with_skew(self.backend.holders(name))).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
@@ -123,11 +132,12 @@ impl Backend for Instance {
     }
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
-        self.with_skew(self.backend.force_release(name, only)).await
+        self.monitor.allow_losses();
+        self.monitor.other("force_release", self.with_skew(self.backend.force_release(name, only))).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        self.with_skew(self.backend.list(prefix, after)).await
+        self.monitor.other("list", self.with_skew(self.backend.list(prefix, after))).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
@@ -155,6 +165,7 @@ impl Backend for Instance {
     }
 
     async fn close(&self) {
+        self.monitor.allow_losses();
         self.with_skew(self.backend.close()).await;
     }
 

@@ -8,9 +8,10 @@ pub(crate) mod contender;
 mod dead_connections;
 pub(crate) mod hooks;
 pub(crate) mod instance;
+pub(crate) mod monitor;
 pub(crate) mod no_response;
 mod observer;
-mod timing;
+pub(crate) mod timing;
 pub(crate) mod watch;
 pub(crate) mod watermarks;
 
@@ -35,6 +36,7 @@ use crate::trial::call_log::CallLog;
 use crate::trial::cleanup::{Cleanup, force_release_all};
 use crate::trial::client_checks::LockChecks;
 use crate::trial::instance::Instance;
+use crate::trial::monitor::Monitor;
 use crate::{Service, TimeScale};
 
 /// The clock skew between simulated hosts. A skew of a few seconds is common in practice. A backend may refuse a client
@@ -49,6 +51,7 @@ pub(crate) struct Trial {
     service: Arc<Service>,
     paused_time: bool,
     version: u32,
+    is_strict: bool,
     capabilities: Capabilities,
     time_scale: TimeScale,
     name: LockName,
@@ -58,22 +61,39 @@ pub(crate) struct Trial {
     instances: Arc<AtomicU32>,
     observer: Arc<OnceLock<Instance>>,
     cleanup: Arc<Cleanup>,
+    monitor: Arc<Monitor>,
+    /// The first report of the monitor of this process, or of a child process.
+    violation: Arc<OnceLock<String>>,
     /// For each lock, the latest time until which a contender's grant is guaranteed.
     deadlines: Arc<Mutex<BTreeMap<LockName, BootTime>>>,
+}
+
+/// What the suite's configuration decides for an attempt.
+#[derive(Clone, Copy)]
+pub(crate) struct Settings {
+    pub(crate) time_scale: TimeScale,
+    pub(crate) paused_time: bool,
+    pub(crate) version: u32,
+    pub(crate) is_strict: bool,
 }
 
 impl Trial {
     /// Starts an attempt. This must be called within the case's runtime, because the attempt uses that runtime's clock
     /// if time is paused.
-    pub(crate) fn new(service: Arc<Service>, time_scale: TimeScale, paused_time: bool, version: u32) -> Self {
+    pub(crate) fn new(service: Arc<Service>, settings: Settings) -> Self {
+        let Settings { time_scale, paused_time, version, is_strict } = settings;
         let clock = if paused_time { Clock::tokio() } else { Clock::system() };
         let capabilities = (service.open)(Duration::ZERO).capabilities();
         let call_log = CallLog::new(&clock);
         let name = random_name();
+        let violation = Arc::<OnceLock<String>>::default();
+        let first = Arc::clone(&violation);
+        let monitor = Arc::new(Monitor::new(clock.clone(), move |message| _ = first.set(message)));
         Self {
             service,
             paused_time,
             version,
+            is_strict,
             capabilities,
             time_scale,
             name,
@@ -83,6 +103,8 @@ impl Trial {
             instances: Arc::default(),
             observer: Arc::default(),
             cleanup: Arc::default(),
+            monitor,
+            violation,
             deadlines: Arc::default(),
         }
     }
@@ -90,6 +112,21 @@ impl Trial {
     /// The suite version that the run requested.
     pub(crate) fn version(&self) -> u32 {
         self.version
+    }
+
+    /// Returns whether a call that fails after a cancelled one may be sent again.
+    pub(crate) fn retries_after_cancellation(&self) -> bool {
+        self.version < 9 || !self.is_strict
+    }
+
+    /// Returns the cell for the first report of a child process's [`Monitor`].
+    pub(crate) fn violation_cell(&self) -> Arc<OnceLock<String>> {
+        Arc::clone(&self.violation)
+    }
+
+    /// Returns the first violation that a [`Monitor`] has reported, if this suite version counts them.
+    pub(crate) fn violation(&self) -> Option<String> {
+        if self.version >= 9 { self.violation.get().cloned() } else { None }
     }
 
     /// Returns the name of the case's lock, which no other case uses.
@@ -123,7 +160,7 @@ impl Trial {
 
     /// Opens a backend instance that the case has to drop itself.
     pub(crate) fn open_unmanaged(&self) -> Instance {
-        (self.service.open)(self.next_clock_offset())
+        (self.service.open)(self.next_clock_offset()).with_monitor(&self.monitor)
     }
 
     /// Returns how far the next instance's clocks are ahead of the suite's clock. If a backend expires locks by a
@@ -163,7 +200,7 @@ impl Trial {
         if self.paused_time { builder.on_runtime(Handle::current()) } else { builder }
     }
 
-    pub(crate) fn service(&self) -> &Service {
+    pub(crate) fn service(&self) -> &Arc<Service> {
         &self.service
     }
 
@@ -335,7 +372,7 @@ impl Trial {
 }
 
 /// Returns a name that no other case or run uses.
-fn random_name() -> LockName {
+pub(crate) fn random_name() -> LockName {
     let letters: String = std::iter::repeat_with(fastrand::lowercase).take(16).collect();
     LockName::new(format!("conformance-{letters}")).expect("letters and a dash are allowed")
 }

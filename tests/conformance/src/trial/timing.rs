@@ -4,11 +4,20 @@ use std::time::Duration;
 use lock_core::internal::lock;
 use lock_core::{BootTime, LockName};
 
+use crate::suite::time_scale::SHORT_TTL;
 use crate::trial::cleanup::MANY;
 use crate::{TimeScale, Trial};
 
 /// Backends are assumed not to resend a request sooner than this.
 pub(super) const EARLIEST_RETRY: Duration = Duration::from_millis(100);
+
+/// Returns the time until which a grant is guaranteed to be valid, if its request was sent at `sent`.
+///
+/// The contract measures a TTL on the service's clock, so this subtracts a safety margin. The two clocks' rates may
+/// differ by 0.2 %, and a service may count in whole milliseconds. lock-core uses the same margin.
+pub(crate) fn valid_until(sent: BootTime, ttl: Duration) -> BootTime {
+    sent + ttl.saturating_sub(ttl / 500 + Duration::from_millis(2))
+}
 
 impl Trial {
     /// Returns a TTL for a grant that should expire during the case.
@@ -38,6 +47,12 @@ impl Trial {
         self.time_scale.wait_limit(&self.capabilities)
     }
 
+    /// Returns a wait timeout of at least `wait` within which the service has to respond. From version 9 on, it is long
+    /// enough for the control lock to notice a stall that outlasts it.
+    pub(crate) fn short_wait(&self, wait: Duration) -> Duration {
+        if self.version < 9 { wait } else { wait.max(self.time_scale.limit(SHORT_TTL)) }
+    }
+
     pub(crate) fn time_scale(&self) -> TimeScale {
         self.time_scale
     }
@@ -54,17 +69,9 @@ impl Trial {
         if self.paused_time { count } else { count.min(MANY) }
     }
 
-    /// Returns the time until which a grant is guaranteed to be valid, if its request was sent at `sent`.
-    ///
-    /// The contract measures a TTL on the service's clock, so this subtracts a safety margin. The two clocks' rates may
-    /// differ by 0.2 %, and a service may count in whole milliseconds. lock-core uses the same margin.
-    pub(crate) fn valid_until(&self, sent: BootTime, ttl: Duration) -> BootTime {
-        sent + ttl.saturating_sub(ttl / 500 + Duration::from_millis(2))
-    }
-
     /// Records that the lock `name` was granted or extended.
     pub(crate) fn record_deadline(&self, name: &LockName, sent: BootTime, ttl: Duration) {
-        let until = self.valid_until(sent, ttl);
+        let until = valid_until(sent, ttl);
         let mut deadlines = lock(&self.deadlines);
         deadlines.entry(name.clone()).and_modify(|last| *last = until.max(*last)).or_insert(until);
     }

@@ -28,12 +28,13 @@ fn main() -> ExitCode {
 }
 
 fn tests() -> Vec<Trial> {
-    let tests: [(&str, fn()); 22] = [
+    let tests: [(&str, fn()); 23] = [
         ("an_empty_run_fails_on_request", an_empty_run_fails_on_request),
         ("a_child_process_follows_the_time_scale", a_child_process_follows_the_time_scale),
         ("released_skips_stay_valid_in_version_8", released_skips_stay_valid_in_version_8),
         ("a_seed_repeats_a_stress_case_on_paused_time", a_seed_repeats_a_stress_case_on_paused_time),
         ("a_retry_is_printed_and_reported", a_retry_is_printed_and_reported),
+        ("a_slow_control_lock_allows_a_retry", a_slow_control_lock_allows_a_retry),
         ("strict_mode_fails_instead_of_retrying", strict_mode_fails_instead_of_retrying),
         ("the_junit_report_has_every_outcome", the_junit_report_has_every_outcome),
         ("skips_are_grouped_by_reason", skips_are_grouped_by_reason),
@@ -214,6 +215,12 @@ fn a_retry_is_printed_and_reported() {
     let (output, report) = run_with_report(suite("memory", &[INSPECTS, "--strict"]), "--report");
     assert!(output.status.success() && stdout(&output).ends_with("No case was retried.\n"), "{output:?}");
     assert_eq!(reported_case(&report, INSPECTS)["attempts"], 1);
+}
+
+fn a_slow_control_lock_allows_a_retry() {
+    let output = run("slow and unavailable once", &["--exact", INSPECTS, "--suite", "9"]);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && stderr.contains("is slow: a control lock took up to"), "{output:?}");
 }
 
 fn strict_mode_fails_instead_of_retrying() {

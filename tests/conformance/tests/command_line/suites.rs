@@ -1,6 +1,7 @@
 //! The suites whose command lines are tested, and their backend.
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use lock_conformance::{Service, Suite, cases};
 use lock_core::{
@@ -16,6 +17,7 @@ pub(crate) fn run(name: &str) -> ExitCode {
         "unordered with expected skips" => unordered().with_expected_skips(skips_of_unordered()).run(),
         "memory and unordered" => Suite::run_together([memory(), unordered()]),
         "unavailable once" => unavailable(1).run(),
+        "slow and unavailable once" => slow_and_unavailable_once().run(),
         "always unavailable" => unavailable(usize::MAX).run(),
         "unordered with released skips" => {
             let skips = skips_of_unordered().into_iter().filter(|case| !case.contains("an_idle_watch"));
@@ -48,6 +50,14 @@ fn unavailable(failures: usize) -> Suite {
     Suite::new("a<b>", move || Unordered { failures: Arc::clone(&failures), ..Unordered::new(store.clone()) })
 }
 
+fn slow_and_unavailable_once() -> Suite {
+    let mut backend = Unordered::new(MemoryBackend::new());
+    backend.failures = Arc::new(Mutex::new(1));
+    // A sixth of the shortest TTL.
+    backend.latency = Duration::from_millis(50);
+    Suite::new("slow", move || backend.clone())
+}
+
 fn printing() -> Suite {
     let start = || {
         let clock = Clock::tokio();
@@ -70,11 +80,13 @@ struct Unordered {
     failures: Arc<Mutex<usize>>,
     /// If set, each acquire prints the time of this clock.
     clock: Option<Clock>,
+    /// How long each release takes.
+    latency: Duration,
 }
 
 impl Unordered {
     fn new(store: MemoryBackend) -> Self {
-        Self { store, failures: Arc::default(), clock: None }
+        Self { store, failures: Arc::default(), clock: None, latency: Duration::ZERO }
     }
 }
 
@@ -98,6 +110,7 @@ impl Backend for Unordered {
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
+        tokio::time::sleep(self.latency).await;
         self.store.release(claim).await
     }
 

@@ -11,11 +11,12 @@ mod remote;
 mod table;
 
 use std::collections::BTreeSet;
+use std::convert::identity;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use libtest_mimic::{Arguments, Failed, Trial};
-use lock_conformance::{Evidence, Need, Outcome, cases};
+use lock_conformance::{Evidence, Need, Outcome, Suite, cases};
 
 use crate::mutant::{Mutant, Start, outcomes, with_flaw};
 use crate::table::{Catch, Table};
@@ -49,7 +50,17 @@ fn main() -> ExitCode {
         passes_cases("EndsAfterASecond", with_flaw::<flaws::EndsAfterASecond>, is_in_7)?;
         passes_cases("NeverWaits", with_flaw::<flaws::NeverWaits>, is_in_7)
     });
-    let trials = caught.chain(passing).chain([in_use, connecting, overloaded, pinned]);
+    let tolerated = flaws::tolerated().map(|mutant| {
+        Trial::test(format!("{}::fails_from_suite_version_9_on", mutant.flaw), move || {
+            fails_from_version_9_on(mutant, identity)
+        })
+    });
+    let strict = Trial::test("FailsAfterACancellation::fails_only_in_strict_mode", || {
+        let mutant = &flaws::FAILS_AFTER_A_CANCELLATION;
+        assert!(matches!(mutant.outcome_in(identity), Outcome::Passed));
+        fails_from_version_9_on(mutant, Suite::with_strict_mode)
+    });
+    let trials = caught.chain(passing).chain(tolerated).chain([in_use, connecting, overloaded, pinned, strict]);
     let conclusion = libtest_mimic::run(&arguments, trials.collect());
     let table = table.lock().unwrap_or_else(PoisonError::into_inner);
     if !arguments.list {
@@ -82,6 +93,13 @@ fn is_caught(mutant: &Mutant, unproved: &BTreeSet<String>) -> Result<Catch, Fail
         |outcome: &Outcome| matches!(outcome, Outcome::Failed(failure) if failure.evidence == Evidence::Answer);
     let failed = outcomes.into_iter().filter(|(_, outcome)| proves(outcome)).map(|(case, _)| case).collect();
     Ok(Catch { evidence, failed })
+}
+
+fn fails_from_version_9_on(mutant: &Mutant, configure: fn(Suite) -> Suite) -> Result<(), Failed> {
+    match [8, 9].map(|version| mutant.outcome_in(|suite| configure(suite.with_version(version)))) {
+        [Outcome::Passed, Outcome::Failed(_)] => Ok(()),
+        outcomes => Err(format!("the outcomes in versions 8 and 9 are {outcomes:?}").into()),
+    }
 }
 
 /// The backend may skip only cases that paused time, a single process or its own capabilities rule out.

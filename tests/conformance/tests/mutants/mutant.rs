@@ -145,6 +145,12 @@ impl Mutant {
             .map(|case| (case.name(), outcome(case)))
             .collect()
     }
+
+    /// Runs the mutant's own case with the flaw in every attempt.
+    pub(crate) fn outcome_in(&self, configure: impl FnOnce(Suite) -> Suite) -> Outcome {
+        let case = cases().find(|case| case.name() == self.case).expect("the case exists");
+        configure(suite(self.flaw, self.start)).outcome(case)
+    }
 }
 
 /// Returns whether the case runs many clients with a random workload. Such cases are slow, and find the same flaws as

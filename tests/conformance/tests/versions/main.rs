@@ -22,6 +22,8 @@ const VERSIONS: [&str; Suite::VERSION as usize] = [
     include_str!("6.txt"),
     include_str!("7.txt"),
     include_str!("8.txt"),
+    // Version 9 adds checks, but no cases.
+    "",
 ];
 
 const DELAYED_REQUEST: &str = "5_no_resurrection::an_ask_over_an_old_connection_does_not_land_after_the_release";

@@ -9,6 +9,7 @@ use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{bail, ensure, too_slow};
 use crate::trial::client_checks::{GuardChecks, LockChecks, ResultChecks};
+use crate::trial::timing::valid_until;
 
 cases! { "client_holding":
     a_lock_is_held_over_several_ttls,
@@ -41,7 +42,7 @@ async fn a_lock_is_held_while_the_application_blocks_its_thread(t: &Trial) {
     let lock = t.lock().ttl(t.steady_ttl());
     let rival = t.lock();
     let ttl = t.steady_ttl();
-    let first_expiry = t.valid_until(t.clock().now(), ttl);
+    let first_expiry = valid_until(t.clock().now(), ttl);
     let application = std::thread::spawn(move || {
         let runtime = Builder::new_current_thread().enable_all().build();
         runtime.expect("failed to build a tokio runtime").block_on(async {
@@ -178,7 +179,7 @@ async fn a_body_gives_its_value_and_the_lock_back(t: &Trial) {
 async fn a_body_does_not_run_without_the_lock(t: &Trial) {
     let guard = t.lock().acquires().await;
     let mut ran = false;
-    let result = t.contended_lock().await.wait(t.ttl() / 4).run(async |_| ran = true).await;
+    let result = t.contended_lock().await.wait(t.short_wait(t.ttl() / 4)).run(async |_| ran = true).await;
     ensure!(!ran, "the closure ran while {guard:?} was held");
     result.fails_with(ErrorKind::Timeout);
 }

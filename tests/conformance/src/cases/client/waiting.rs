@@ -48,7 +48,7 @@ async fn a_waiter_gets_the_whole_ttl_when_a_lease_ran_out(t: &Trial) {
 /// A wait on a held lock fails with `Timeout` after its full duration, and not much later.
 async fn a_wait_that_is_over_is_a_timeout_and_not_before(t: &Trial) {
     let guard = t.lock().acquires().await;
-    for wait in [t.ttl() / 4, t.ttl()] {
+    for wait in [t.short_wait(t.ttl() / 4), t.ttl()] {
         let waiter = t.contended_lock().await;
         let begin = t.clock().now();
         waiter.times_out_after(wait).await;
@@ -63,7 +63,7 @@ async fn a_wait_that_is_over_is_a_timeout_and_not_before(t: &Trial) {
 async fn a_wait_that_is_over_leaves_nothing_behind(t: &Trial) {
     let guard = t.lock().acquires().await;
     let waiter = t.contended_lock().await;
-    waiter.times_out_after(t.ttl() / 2).await;
+    waiter.times_out_after(t.short_wait(t.ttl() / 2)).await;
     guard.releases().await;
     for next in [waiter, t.lock()] {
         next.acquires_and_releases().await;

@@ -8,6 +8,7 @@ use tokio::time::{sleep, timeout};
 use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::{ensure, too_slow};
+use crate::trial::timing::valid_until;
 
 cases! { "3_ceiling":
     a_grant_ends_of_itself,
@@ -162,14 +163,14 @@ async fn a_place_that_is_asked_for_again_lives_on(t: &Trial) {
         let is_held = attempt.received < holder.valid_until();
         let is_refused = matches!(attempt.response, Attempt::Contended(_));
         ensure!(is_refused || !is_held, "{first} was granted a lock that {holder} holds");
-        if !is_refused || attempt.received >= t.valid_until(renewed_at, ttl) {
+        if !is_refused || attempt.received >= valid_until(renewed_at, ttl) {
             too_slow("a waiter retried after its queue entry expired");
         }
         renewed_at = attempt.sent;
     }
     holder.releases().await;
     let attempt = second.tries_to_acquire().await;
-    if attempt.received >= t.valid_until(renewed_at, ttl) {
+    if attempt.received >= valid_until(renewed_at, ttl) {
         too_slow("the second waiter retried after the first waiter's queue entry expired");
     }
     ensure!(matches!(attempt.response, Attempt::Contended(_)), "{second} overtook {first}, which had retried in time");

@@ -6,6 +6,7 @@ use crate::Trial;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
 use crate::suite::network::Network;
+use crate::trial::timing::valid_until;
 
 cases! { "6_own_only":
     a_stranger_releases_nothing,
@@ -106,7 +107,7 @@ async fn a_slow_extension_leaves_the_successor_alone(t: &Trial) {
     };
     let (sent, response) = t.join_all([extending]).await.remove(0);
     if let Some(Ok(Extension::Extended { ttl, .. })) = response {
-        let early = t.valid_until(sent, ttl).since(granted_at);
+        let early = valid_until(sent, ttl).since(granted_at);
         ensure!(early.is_zero(), "{successor} was granted the lock {early:?} before the lease of {first} ended");
     }
     link.set(Network::Healthy);

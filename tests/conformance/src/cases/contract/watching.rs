@@ -1,13 +1,14 @@
 //! A watch returns when a retry could get a different result. It may also return without a reason, but it must never
 //! miss such a change.
 use std::convert::identity;
+use std::panic::Location;
 use std::time::Duration;
 
-use lock_core::{Release, Watching};
+use lock_core::{ErrorKind, Release, Watching};
 use tokio::time::sleep;
 
 use crate::suite::case::cases;
-use crate::suite::failure::{bail, ensure};
+use crate::suite::failure::{bail, ensure, fail_with_error};
 use crate::suite::network::Network;
 use crate::{Contender, Trial};
 
@@ -134,9 +135,10 @@ async fn the_next_in_the_queue_is_called(t: &Trial) {
 /// Field case A32: a watch returns if its connection breaks, since the service does not later report a release that
 /// happened while the watch was disconnected.
 async fn a_watch_whose_connection_broke_does_not_sleep_on(t: &Trial) {
-    // On a slow machine, the watch may not have subscribed before the fault, and then it may never return. So retry,
-    // and give the watch more time to subscribe.
-    for time_factor in [1, 4, 16] {
+    // On a slow machine, the watch may not have subscribed before the fault, and then it may never return. Before
+    // version 9, the case itself retries, and gives the watch more time to subscribe.
+    let time_factors: &[u32] = if t.version() < 9 { &[1, 4, 16] } else { &[16] };
+    for &time_factor in time_factors {
         let (mut waiter, link) = t.contender_over_link();
         let mut holder = t.contender();
         holder.acquires().await;
@@ -153,7 +155,11 @@ async fn a_watch_whose_connection_broke_does_not_sleep_on(t: &Trial) {
             return;
         }
     }
-    bail!("the lock was released while a watch was disconnected, but watch did not return within {:?}", t.wait_limit());
+    let limit = t.wait_limit();
+    let message =
+        format!("the lock was released while a watch was disconnected, but watch did not return within {limit:?}");
+    ensure!(t.version() >= 9, "{message}");
+    fail_with_error(ErrorKind::Unavailable, Location::caller(), message);
 }
 
 /// A watch on a grant returns immediately if the grant no longer exists.

@@ -1,4 +1,5 @@
 //! The workload of the stress cases: many tasks that use a few locks at random.
+use std::fmt::Debug;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -6,12 +7,12 @@ use lock_core::{ErrorKind, Lock, LockClient, LockGuard, LockName, Release, Resul
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::JoinError;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::Seed;
 use crate::history::What;
 use crate::history::recorder::{Acquisition, Recorder};
-use crate::trial::client_checks::ResultChecks;
+use crate::trial::client_checks::{ResultChecks, SLOW_RESPONSE};
 
 /// Many tasks that contend for a few locks. The tasks hold locks briefly, cancel acquisitions, extend leases, let
 /// leases expire, and leak guards. They release early or late, either explicitly or by dropping the guard.
@@ -33,6 +34,8 @@ pub(crate) struct StressWorkload {
     pub(crate) wait: Duration,
     /// Whether the tasks also acquire as readers. If so, two out of three acquisitions are shared, on average.
     pub(crate) has_readers: bool,
+    /// Whether a call fails the case if it returns `Unavailable` too quickly for a timeout.
+    pub(crate) expects_availability: bool,
 }
 
 /// Some tasks have one special round, in which they let a lease expire or leak a guard. That round is chosen at random
@@ -142,9 +145,9 @@ impl StressTask {
         sleep(self.random_duration()).await;
         let extends = self.rng.u8(0..4) == 0;
         if extends {
-            match guard.extend(guard.ttl()).await {
+            match self.call(guard.extend(guard.ttl())).await {
                 Ok(()) => acquisition.record(What::Extended { until: guard.lease().deadline() }),
-                // On a busy machine, the lock may be lost by now, so record the error instead of failing the case.
+                // On a busy machine, the lease may have expired by now. The monitor reports any earlier loss.
                 Err(error) => acquisition.record(What::Failed(error.kind())),
             }
         }
@@ -154,10 +157,10 @@ impl StressTask {
         // If the task does not release explicitly, dropping the guard releases the lock.
         let releases_explicitly = self.rng.bool();
         if releases_explicitly {
-            match guard.release().await {
+            match self.call(guard.release()).await {
                 Ok(Release::Released) => acquisition.record(What::Released),
                 Err(error) if error.kind() == ErrorKind::Unavailable => {}
-                // Accept `NotHeld`, since there is nothing to release after a loss. Any other error fails the case.
+                // `NotHeld` is accepted for the same reason. Any other error fails the case.
                 result => {
                     result.succeeds();
                 }
@@ -165,12 +168,23 @@ impl StressTask {
         }
     }
 
+    async fn call<T: Debug>(&self, call: impl Future<Output = Result<T>>) -> Result<T> {
+        let start = Instant::now();
+        let result = call.await;
+        let is_unavailable = result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
+        let is_quick = start.elapsed() < SLOW_RESPONSE.min(self.workload.short_ttl);
+        if is_unavailable && is_quick && self.workload.expects_availability {
+            return Ok(result.succeeds());
+        }
+        result
+    }
+
     fn random_duration(&mut self) -> Duration {
         self.workload.hold.mul_f64(self.rng.f64())
     }
 
     async fn try_acquire(&self, acquisition: &Acquisition, lock: &Lock) -> Option<LockGuard> {
-        let result = lock.try_acquire().await;
+        let result = self.call(lock.try_acquire()).await;
         if matches!(result, Ok(None)) {
             acquisition.record(What::Refused);
         }
@@ -178,7 +192,7 @@ impl StressTask {
     }
 
     async fn acquire(&self, acquisition: &Acquisition, lock: &Lock) -> Option<LockGuard> {
-        let acquired = lock.acquire().await;
+        let acquired = self.call(lock.acquire()).await;
         self.record_result(acquisition, acquired.map(Some))
     }
 

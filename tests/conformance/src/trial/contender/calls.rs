@@ -70,7 +70,7 @@ impl Contender {
                 Err(error) => {
                     self.log_call(sent, operation, &format_args!("{:?}: {error}", error.kind()), elapsed);
                     // An earlier cancelled call may have broken the connection, so each cancellation allows one retry.
-                    if error.kind() == ErrorKind::Unavailable {
+                    if error.kind() == ErrorKind::Unavailable && self.trial.retries_after_cancellation() {
                         let may_retry = self.backend.take_cancellation();
                         if may_retry {
                             claim.unsure = true;

@@ -13,13 +13,20 @@ mod scheduling_policy;
 mod shared;
 mod shared_waiting;
 mod tokens;
+mod tolerated;
 mod watching;
 mod watermarks;
 
 pub(crate) use conforming::{CONFORMING, ConnectsSlowly, IsInUse, IsOverloaded};
+pub(crate) use tolerated::FAILS_AFTER_A_CANCELLATION;
 pub(crate) use watching::{EndsAfterASecond, NeverWaits};
 
 use crate::mutant::Mutant;
+
+/// Returns the mutants that pass suite version 8, and fail version 9.
+pub(crate) fn tolerated() -> impl Iterator<Item = &'static Mutant> {
+    tolerated::MUTANTS.iter().chain([&tolerated::RECONNECTS_SLOWLY])
+}
 
 /// Returns every mutant, in the order of the contract.
 pub(crate) fn all() -> impl Iterator<Item = &'static Mutant> {
@@ -39,6 +46,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Mutant> {
         shared_waiting::MUTANTS,
         watermarks::MUTANTS,
         intermittent::MUTANTS,
+        tolerated::MUTANTS,
     ];
     files.into_iter().flatten()
 }
