@@ -18,7 +18,7 @@ jobs:
         with:
           persist-credentials: false
       - id: list
-        run: scripts/parts | jq -Rnr '"parts=\([inputs])"' >>"$GITHUB_OUTPUT"
+        run: scripts/parts weekly | jq -Rnr '"parts=\([inputs])"' >>"$GITHUB_OUTPUT"
 
   full:
     needs: list
