@@ -10,7 +10,7 @@ use lock_matrix::{Certificate, Deployment, Options, Tests};
 use serde_json::Value;
 
 use crate::support::shell::Shell;
-use crate::support::{Locks, TEST_TIMEOUT, done, is_alive, within};
+use crate::support::{Locks, TEST_TIMEOUT, done, is_alive, print_suite_summary, within};
 
 const PARTITION: &str = "client_outage::a_connection_that_fell_silent_is_replaced";
 
@@ -38,7 +38,7 @@ async fn conform(url: &str, arguments: &[&str]) -> Vec<Value> {
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
-    println!("{}", String::from_utf8_lossy(&output.stdout).rsplit("test result:").next().unwrap());
+    print_suite_summary(&output.stdout);
     assert!(is_alive(job), "the other client has lost its lock");
     let report: Value = serde_json::from_slice(&fs::read(report).unwrap()).unwrap();
     report["cases"].as_array().unwrap().clone()

@@ -31,6 +31,11 @@ pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const STAY: &str =
     "(trap '' HUP INT QUIT TERM USR1 USR2; exec sleep 1000) & echo ready; while :; do wait $!; done";
 
+/// Prints the summary at the end of the output of `lockctl conformance`, in which `scripts/test` finds the retries.
+pub(crate) fn print_suite_summary(stdout: &[u8]) {
+    println!("{}", String::from_utf8_lossy(stdout).rsplit("test result:").next().unwrap());
+}
+
 /// Returns the program under test. It is killed when the test drops it, and its watchdog then ends the command.
 pub(crate) fn lockctl() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_lockctl"));
@@ -148,6 +153,7 @@ impl Locks {
         // A case is repeated with longer times if the machine is too slow.
         let ended = within(8 * TEST_TIMEOUT, suite.output()).await.unwrap();
         assert!(ended.status.success(), "{ended:?}");
+        print_suite_summary(&ended.stdout);
         let report: Value = serde_json::from_slice(&fs::read(report).unwrap()).unwrap();
         let passed = report["cases"].as_array().unwrap().iter().filter(|case| case["outcome"] == "passed").count();
         assert_eq!(passed, 1, "{report}");

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use crate::support::shell::Shell;
-use crate::support::{Locks, TEST_TIMEOUT, within};
+use crate::support::{Locks, TEST_TIMEOUT, print_suite_summary, within};
 
 /// Holds a lock, a shared lock, a permit, a set and a job's period in nested runs, and then runs its arguments.
 const HOLD_ALL: &str = r#"
@@ -110,6 +110,7 @@ pub(super) async fn the_suite_passes_in_a_namespace(kind: Kind) {
     let output = within(30 * TEST_TIMEOUT, suite.arg(locks.path("c.json")).output()).await.unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && report.contains("almost_the_same"), "{report}");
+    print_suite_summary(&output.stdout);
 }
 
 pub(super) async fn an_overriding_url_keeps_the_namespace() {
