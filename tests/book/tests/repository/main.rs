@@ -1,6 +1,7 @@
 //! The manifests, the test scripts and lock-core's modules are arranged as the contributor docs describe.
 #![cfg(test)]
 
+mod full;
 mod layers;
 mod manifests;
 mod parts;
