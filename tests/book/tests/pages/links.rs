@@ -91,6 +91,7 @@ pub(crate) async fn every_link_has_a_target() {
         "CHANGELOG.md",
         "examples/operator/README.md",
         "examples/orders/README.md",
+        "tests/README.md",
         "tests/field-cases.md",
     ] {
         let targets = Links::of(page).targets;

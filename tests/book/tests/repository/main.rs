@@ -5,6 +5,7 @@ mod full;
 mod layers;
 mod manifests;
 mod parts;
+mod readme;
 mod release;
 mod summary;
 
