@@ -85,9 +85,9 @@ impl Monitor {
         let deadline = self.close(claim);
         let sent = self.clock.now();
         let release = self.other("release", call).await?;
-        // The second copy of a resent request finds no grant.
+        // The second copy of a resent request finds no grant. A backend need not find out what a claim in doubt held.
         let may_have_resent = self.clock.now().since(sent) >= EARLIEST_RETRY;
-        if release == Release::NotHeld && !may_have_resent {
+        if release == Release::NotHeld && !may_have_resent && !claim.unsure {
             self.check_loss(claim, deadline, "release returned NotHeld");
         }
         Ok(release)

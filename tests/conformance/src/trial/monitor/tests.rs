@@ -78,10 +78,13 @@ async fn a_release_may_overtake_an_extension_and_may_be_repeated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn not_held_is_reported_unless_the_release_may_have_been_resent() {
-    for (latency, is_reported) in [(EARLIEST_RETRY - TICK, true), (EARLIEST_RETRY, false)] {
+async fn not_held_is_reported_unless_the_release_may_have_been_resent_or_the_claim_is_in_doubt() {
+    for (latency, is_in_doubt, is_reported) in
+        [(EARLIEST_RETRY - TICK, false, true), (EARLIEST_RETRY, false, false), (TICK, true, false)]
+    {
         let fixture = Fixture::new();
-        let claim = fixture.holder().await;
+        let mut claim = fixture.holder().await;
+        claim.unsure = is_in_doubt;
         fixture.monitor.release(&claim, after(latency, Release::NotHeld)).await.unwrap();
         assert_eq!(fixture.has_reported("release returned NotHeld"), is_reported);
     }
