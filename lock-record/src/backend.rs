@@ -39,6 +39,14 @@ impl<S: Store> RecordBackend<S> {
         let driver = Arc::new(Driver::new(config.into()));
         Self { batcher: Arc::new(Batcher::new(Arc::clone(&driver))), driver }
     }
+
+    /// Returns the name and size of each counter and queue that is not empty. An idle backend has none, once it has
+    /// deleted its empty records. The simulation uses this to detect leaks. It is not a public API.
+    #[doc(hidden)]
+    pub fn leftovers(&self) -> Vec<(&'static str, usize)> {
+        let Self { driver, batcher } = self;
+        driver.usage().into_iter().chain(batcher.usage()).filter(|(_, size)| *size > 0).collect()
+    }
 }
 
 #[async_trait]

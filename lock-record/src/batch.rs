@@ -12,6 +12,7 @@ use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, LockNam
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
+use crate::Usage;
 use crate::arbiter::max_pause;
 use crate::driver::{Attempted, Decision, Driver, Lane, Obstacle, Plan, Retry};
 use crate::key::{Key, Kind};
@@ -147,6 +148,11 @@ impl<S: Store> Batcher<S> {
             }
         }
         receiver.recv().await.unwrap_or_else(aborted)
+    }
+
+    pub(crate) fn usage(&self) -> Usage {
+        let Self { queues, driver: _ } = self;
+        vec![("queues of batches", lock(queues).len())]
     }
 
     fn enqueue(self: &Arc<Self>, name: &LockName, calls: Vec<Call>) {

@@ -11,6 +11,7 @@ use lock_core::internal::lock;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::Usage;
 use crate::key::{Key, Kind};
 use crate::properties::TokenSource;
 use crate::record::{RETENTION, Record};
@@ -67,6 +68,13 @@ impl<S: Store> Cleanup<S> {
             let cleanup = run(Arc::clone(&self.store), Arc::clone(&self.emptied));
             *task = Some(AbortOnDropHandle::new(tokio::spawn(cleanup)));
         }
+    }
+
+    pub(crate) fn usage(&self) -> Usage {
+        let Self { emptied, task, store: _ } = self;
+        // If `close` runs out of time, it leaves the remaining records to the sweeps of other clients.
+        let is_running = lock(task).is_some();
+        vec![("records to delete", if is_running { lock(emptied).len() } else { 0 })]
     }
 
     pub(crate) async fn close(&self) {

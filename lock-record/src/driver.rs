@@ -10,6 +10,7 @@ use lock_core::{Error, OwnerId, Result, Timeouts, Watching};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::Usage;
 use crate::arbiter::{Arbiter, Contender};
 use crate::capacity::Client;
 use crate::key::Key;
@@ -132,6 +133,21 @@ impl<S: Store> Driver<S> {
 
     pub(crate) fn request_timeout(&self) -> Duration {
         lock(&self.timeouts).request_timeout()
+    }
+
+    pub(crate) fn usage(&self) -> Usage {
+        // `arbiter` and `last_writes` are caches, whose later entries prune the expired ones.
+        let Self { store, records, lanes, arbiter: _, last_writes: _, timeouts: _, id: _, latency: _ } = self;
+        let StoreAccess { cleanup, store: _ } = &**records;
+        let Lanes { holders, releases, others, watches } = lanes;
+        let holder_concurrency = store.properties().holder_concurrency.max(1);
+        let permits = vec![
+            ("permits of holders", holder_concurrency - holders.available_permits()),
+            ("permits of releases", holder_concurrency - releases.available_permits()),
+            ("permits of other calls", OTHER_CONCURRENCY - others.available_permits()),
+            ("permits of watches", WATCH_CONCURRENCY - watches.available_permits()),
+        ];
+        [permits, cleanup.usage()].concat()
     }
 
     pub(crate) async fn close(&self) {

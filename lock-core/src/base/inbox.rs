@@ -94,6 +94,11 @@ impl Inbox {
         .await;
     }
 
+    #[cfg(feature = "test-util")]
+    pub(crate) fn pending_jobs(&self) -> usize {
+        lock(&self.queue).as_ref().map_or(0, |queue| queue.jobs.len())
+    }
+
     fn push<T>(&self, item: T, job: fn(T) -> Job) -> Result<(), T> {
         let mut guard = lock(&self.queue);
         let Some(queue) = &mut *guard else { return Err(item) };

@@ -223,23 +223,12 @@ impl LockClient {
         .await
     }
 
-    /// Describes a piece of state that an idle client should have cleaned up, or returns `None` if there is none. The
-    /// simulation uses this to detect leaks.
+    /// Returns the name and size of each counter, queue and registry that is not empty. An idle client has none. Tests
+    /// use this to detect leaks.
     #[cfg(feature = "test-util")]
     #[doc(hidden)]
-    pub fn leftover(&self) -> Option<&'static str> {
-        use futures_util::FutureExt;
-
-        let context = self.context();
-        let leftovers = [
-            ("a keeper", context.keepers.wait_until_empty().now_or_never().is_none()),
-            ("a local queue", format!("{:?}", context.queues) != "{}"),
-            ("a hold", context.keepers.is_holding()),
-            ("a cleanup", context.keepers.has_pending_cleanups()),
-            ("a slow call", context.service.wait_for_no_slow_calls().now_or_never().is_none()),
-        ];
-        let (what, _) = leftovers.into_iter().find(|(_, remains)| *remains)?;
-        Some(what)
+    pub fn leftovers(&self) -> Vec<(&'static str, usize)> {
+        self.context().usage().into_iter().filter(|(_, size)| *size > 0).collect()
     }
 
     /// Does what the exit of the process does for a client on its own thread, without the time limit on releases. The

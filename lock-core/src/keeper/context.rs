@@ -82,6 +82,42 @@ impl ClientContext {
         }
     }
 
+    #[cfg(feature = "test-util")]
+    pub(crate) fn usage(&self) -> super::Usage {
+        let Self {
+            service,
+            keepers,
+            takeovers,
+            queues,
+            admission,
+            inbox,
+            pacer,
+            release_limit,
+            replies,
+            // These two are bounded caches.
+            highest_tokens: _,
+            unused_owners: _,
+            settings: _,
+            clock: _,
+            metrics: _,
+            log: _,
+            process: _,
+            is_on_external_runtime: _,
+        } = self;
+        [
+            service.usage(),
+            keepers.usage(),
+            takeovers.usage(),
+            queues.usage(),
+            admission.usage(),
+            pacer.usage(),
+            release_limit.usage(),
+            replies.usage(),
+            vec![("jobs in the inbox", inbox.pending_jobs())],
+        ]
+        .concat()
+    }
+
     pub(crate) fn is_same_process(&self) -> bool {
         self.process.is_current()
     }

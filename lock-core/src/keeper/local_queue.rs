@@ -183,6 +183,12 @@ impl LocalQueues {
         }
     }
 
+    #[cfg(feature = "test-util")]
+    pub(super) fn usage(&self) -> super::Usage {
+        let Self { by_name, last_ticket: _, inbox: _ } = self;
+        vec![("local queues", lock(by_name).len())]
+    }
+
     /// Makes this client's holders of a name check with the service that they still hold it.
     pub(crate) fn verify(&self, name: &LockName) {
         let names = lock(&self.by_name);

@@ -30,3 +30,11 @@ pub(crate) use self::local_queue::Ticket;
 pub(crate) use self::observable::Observable;
 pub(crate) use self::outcome::Outcome;
 pub(crate) use self::watch::{Target, Watches};
+
+/// The counters, queues and registries of a part of a client, each with its name and size. All are zero in an idle
+/// client.
+///
+/// Each `usage` method destructures its type without `..`, so that the compiler points out a new field. A field that it
+/// ignores is a setting, an estimate, a flag or a bounded cache.
+#[cfg(feature = "test-util")]
+pub(crate) type Usage = Vec<(&'static str, usize)>;

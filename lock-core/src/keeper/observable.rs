@@ -41,6 +41,13 @@ impl<T> Observable<T> {
     }
 }
 
+#[cfg(feature = "test-util")]
+impl Observable<usize> {
+    pub(crate) fn get(&self) -> usize {
+        *lock(&self.value)
+    }
+}
+
 impl Observable<bool> {
     pub(crate) fn set(&self) {
         self.update(|is_set| !std::mem::replace(is_set, true));

@@ -143,6 +143,27 @@ impl Registry {
         }
     }
 
+    #[cfg(feature = "test-util")]
+    pub(super) fn usage(&self) -> super::Usage {
+        // `unreleased` outlasts its keepers, since `close` reports it. Later entries prune the expired ones.
+        let Self {
+            running,
+            cleanups,
+            holds,
+            unreleased: _,
+            is_closing: _,
+            is_draining: _,
+            drain_started: _,
+            emptied: _,
+            first_hold: _,
+        } = self;
+        vec![
+            ("keepers", lock(running).len()),
+            ("cleanups", cleanups.load(Ordering::Relaxed)),
+            ("holds", holds.load(Ordering::SeqCst)),
+        ]
+    }
+
     /// Returns the names that the service may still store for this client.
     pub(crate) fn unreleased(&self, now: BootTime) -> Vec<LockName> {
         let running = lock(&self.running);

@@ -27,6 +27,15 @@ pub(super) struct ReleaseLimit {
 pub(super) struct ReleasePermit<'a>(&'a ReleaseLimit);
 
 impl ReleaseLimit {
+    #[cfg(feature = "test-util")]
+    pub(super) fn usage(&self) -> super::Usage {
+        let Self { allowance, in_flight, completed: _ } = self;
+        vec![
+            ("releases in flight", in_flight.load(Ordering::Relaxed)),
+            ("release at the limit", usize::from(allowance.try_lock().is_err())),
+        ]
+    }
+
     pub(super) async fn acquire(&self) -> ReleasePermit<'_> {
         let mut allowance = self.allowance.lock().await;
         loop {

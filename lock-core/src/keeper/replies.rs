@@ -17,6 +17,12 @@ pub(crate) struct Replies(Mutex<Weak<Batch>>);
 struct Batch(Mutex<Vec<Box<dyn FnOnce() + Send>>>);
 
 impl Replies {
+    #[cfg(feature = "test-util")]
+    pub(super) fn usage(&self) -> super::Usage {
+        let Self(batch) = self;
+        vec![("batches of replies", lock(batch).strong_count())]
+    }
+
     /// Sends `value` after all tasks that are currently ready have run. If the receiver has gone by then, `value` is
     /// dropped.
     pub(crate) fn send_later<T: Send + 'static>(&self, sender: oneshot::Sender<T>, value: T) {

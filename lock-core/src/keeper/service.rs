@@ -140,6 +140,12 @@ impl Service {
         }
     }
 
+    #[cfg(feature = "test-util")]
+    pub(super) fn usage(&self) -> super::Usage {
+        let Self { slow_calls, backend: _, clock: _, timeouts: _, next_interruption: _ } = self;
+        vec![("slow calls", slow_calls.get())]
+    }
+
     pub(crate) async fn wait_for_no_slow_calls(&self) {
         self.slow_calls.wait_for(|calls| *calls == 0).await;
     }

@@ -27,6 +27,12 @@ impl Takeovers {
         TakeoverCount(Arc::clone(&self.running))
     }
 
+    #[cfg(feature = "test-util")]
+    pub(super) fn usage(&self) -> super::Usage {
+        let Self { running, must_end: _ } = self;
+        vec![("takeovers", running.get())]
+    }
+
     /// Ends all takeovers, and waits until they have dropped their guards.
     pub(crate) async fn end(&self) {
         self.must_end.set();

@@ -42,6 +42,15 @@ impl WatchPacer {
         }
     }
 
+    #[cfg(feature = "test-util")]
+    pub(super) fn usage(&self) -> super::Usage {
+        let Self { interval, checks, clock: _ } = self;
+        vec![
+            ("watch at the pacer", usize::from(interval.try_lock().is_err())),
+            ("checks of hints", CONCURRENT_CHECKS - checks.available_permits()),
+        ]
+    }
+
     /// Waits until one more watch may start, and no call is slow.
     pub(super) async fn wait_to_watch(&self, service: &Service) {
         let mut interval = self.interval.lock().await;

@@ -19,7 +19,7 @@ use crate::{orderly_checks, period_checks};
 pub(crate) struct ObservedBackend {
     pub(crate) network: Arc<Network>,
     pub(crate) service: Service,
-    pub(crate) backend: Box<dyn Backend>,
+    pub(crate) backend: Arc<dyn Backend>,
 }
 
 impl ObservedBackend {

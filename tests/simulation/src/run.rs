@@ -15,7 +15,7 @@ use crate::host::Hosts;
 use crate::seed::Seed;
 use crate::trace::Events;
 use crate::world::World;
-use crate::{host_faults, liveness, migration, orders, workload};
+use crate::{host_faults, leaks, liveness, migration, orders, workload};
 
 // How many operations each task runs in each phase.
 const OPERATIONS_DURING_FAULTS: usize = 3;
@@ -72,6 +72,7 @@ async fn run_phases(world: Arc<World>) {
 
     sleep(scenario.settling_time()).await;
     world.log(&[], format_args!("all faults have ended"));
+    leaks::check_clients(&hosts);
     if scenario.store().is_some() && world.fork_rng().bool() {
         // Skip ahead until each client is due to sweep the unused records. The sweeps then race with the next
         // operations, which use those records again.
@@ -81,7 +82,9 @@ async fn run_phases(world: Arc<World>) {
 
     sleep(scenario.settling_time()).await;
     monitor.abort();
-    check_nothing_remains(&hosts);
+    leaks::check_claims(&hosts);
+    leaks::check_clients(&hosts);
+    leaks::check_record_backends(&hosts).await;
     drop(hosts);
     sleep(scenario.slack()).await;
     let alive_tasks = Handle::current().metrics().num_alive_tasks();
@@ -113,23 +116,5 @@ async fn monitor(world: Arc<World>) {
     loop {
         sleep((world.scenario.ttl / 4).max(Duration::from_millis(150))).await;
         liveness::check_progress(&world);
-    }
-}
-
-fn check_nothing_remains(hosts: &Hosts) {
-    let world = &hosts.world;
-    for (number, record) in world.ledger().claims.iter().enumerate() {
-        let name = Some(record.name().as_str());
-        if let Some(index) = hosts.services.iter().position(|service| !service.is_unused(record.name())) {
-            world.fail(name, format!("{} remains in service {index}", record.name()));
-        }
-        if record.lease.as_ref().is_some_and(|lease| lease.lease.strong_count() > 0) {
-            world.fail(name, format!("the lease of claim {number} remains in memory"));
-        }
-    }
-    for client in &*hosts.clients.borrow() {
-        if let Some(what) = client.locks.leftover() {
-            world.fail(None, format!("{what} remains in a client of host {}", client.host));
-        }
     }
 }

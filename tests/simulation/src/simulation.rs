@@ -8,7 +8,7 @@
 //! | `host`, `host_faults`, `migration` | the hosts, and what happens to them |
 //! | `workload`, `api_calls`, `spawned`, `jobs`, `orders`, `operation` | everything above the client |
 //! | `observed_backend`, `services` | everything below the client |
-//! | `safety`, `liveness`, `period_checks`, `orderly_checks` | the checks |
+//! | `safety`, `liveness`, `period_checks`, `orderly_checks`, `leaks` | the checks |
 //! | `world`, `ledger`, `load`, `trace` | the shared state of a run, its ground truth, and its events |
 //!
 //! A run is repeatable only if lock-core handles events in a repeatable order. For that reason, lock-core uses only
@@ -22,6 +22,7 @@ mod faults;
 mod host;
 mod host_faults;
 mod jobs;
+mod leaks;
 mod ledger;
 mod liveness;
 mod load;

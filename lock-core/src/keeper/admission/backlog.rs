@@ -29,6 +29,12 @@ impl Backlog {
         }
     }
 
+    #[cfg(feature = "test-util")]
+    pub(super) fn usage(&self) -> crate::keeper::Usage {
+        let Self { count, filled_at } = self;
+        vec![("calls in the backlog", count.load(Relaxed)), ("full backlog", lock(filled_at).iter().count())]
+    }
+
     /// Returns how long the backlog has been full, or `None` if it has room now.
     pub(crate) fn full_for(&self, clock: &Clock) -> Option<Duration> {
         if self.count.load(Relaxed) < MAX {

@@ -63,6 +63,12 @@ impl AdmissionControl {
         }
     }
 
+    #[cfg(feature = "test-util")]
+    pub(super) fn usage(&self) -> super::Usage {
+        let Self { scheduler, backlog, clock: _ } = self;
+        [lock(scheduler).usage(), backlog.usage()].concat()
+    }
+
     pub(super) fn slot(self: &Arc<Self>, signal: &Arc<Signal>) -> Slot<'_> {
         Slot { control: self, signal: Arc::clone(signal), state: State::Idle, is_requested: false }
     }

@@ -168,6 +168,29 @@ impl Scheduler {
         if self.has_waiting() && !self.is_outage(now) { Some(overloaded()) } else { None }
     }
 
+    #[cfg(feature = "test-util")]
+    pub(super) fn usage(&self) -> crate::keeper::Usage {
+        let Self {
+            queues,
+            admitted,
+            in_flight,
+            has_ticker,
+            limit: _,
+            health: _,
+            overdue: _,
+            is_sharded: _,
+            retry_budget: _,
+            turn: _,
+            last_id: _,
+        } = self;
+        vec![
+            ("calls in the admission queues", queues.iter().map(|queue| queue.entries.len()).sum()),
+            ("admitted calls", admitted.len()),
+            ("calls in flight", *in_flight),
+            ("admission ticker", usize::from(*has_ticker)),
+        ]
+    }
+
     fn next_turn(&mut self, now: BootTime) -> Option<Class> {
         for _ in TURNS {
             self.turn = (self.turn + 1) % TURNS.len();

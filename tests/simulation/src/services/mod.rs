@@ -36,10 +36,14 @@ impl Service {
         }
     }
 
-    pub(crate) fn connect(&self, network: Arc<Network>) -> Box<dyn Backend> {
+    pub(crate) fn connect(&self, network: Arc<Network>) -> Arc<dyn Backend> {
         match self.clone() {
-            Self::Memory(server) => Box::new(MemoryClient { network, server }),
-            Self::Store(server) => Box::new(RecordBackend::<StoreClient>::new(StoreClient::new(network, server))),
+            Self::Memory(server) => Arc::new(MemoryClient { network, server }),
+            Self::Store(server) => {
+                let backend = Arc::new(RecordBackend::new(StoreClient::new(network, Arc::clone(&server))));
+                server.register(&backend);
+                backend
+            }
         }
     }
 

@@ -18,7 +18,7 @@ tokio::task_local! {
     pub(crate) static FORCE_RELEASE: Option<FencingToken>;
 }
 
-pub(super) struct StoreClient {
+pub(crate) struct StoreClient {
     network: Arc<Network>,
     server: Arc<StoreServer>,
     timeouts: Mutex<Timeouts>,

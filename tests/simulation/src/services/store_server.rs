@@ -4,15 +4,16 @@
 //! slowest server's by the full `clock_skew`.
 use std::collections::HashMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use fastrand::Rng;
 use lock_core::internal::lock;
 use lock_core::{FencingToken, LockName};
-use lock_record::{Key, Kind, Properties, Record, ServerTime, Snapshot, Stored, TokenSource};
+use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Stored, TokenSource};
 use tokio::sync::Notify;
 
+use super::store_client::StoreClient;
 use crate::random::up_to;
 use crate::safety;
 use crate::world::{World, check};
@@ -37,6 +38,7 @@ pub(crate) struct StoreServer {
     state: Mutex<State>,
     rng: Mutex<Rng>,
     changed: Notify,
+    backends: Mutex<Vec<Weak<RecordBackend<StoreClient>>>>,
 }
 
 #[derive(Default)]
@@ -63,7 +65,17 @@ impl StoreServer {
             state: Mutex::default(),
             rng: Mutex::new(rng),
             changed: Notify::new(),
+            backends: Mutex::default(),
         }
+    }
+
+    pub(super) fn register(&self, backend: &Arc<RecordBackend<StoreClient>>) {
+        lock(&self.backends).push(Arc::downgrade(backend));
+    }
+
+    /// Returns the backends that use this store, unless they have been dropped.
+    pub(crate) fn backends(&self) -> Vec<Arc<RecordBackend<StoreClient>>> {
+        lock(&self.backends).iter().filter_map(Weak::upgrade).collect()
     }
 
     pub(super) fn read(&self, key: &Key) -> Snapshot<u64> {
