@@ -1,12 +1,14 @@
 //! Deletes unused records in the background. Each deletion is conditional, so it cannot remove a new grant.
 //!
 //! A client deletes the records that it has emptied, unless it uses them again soon. An occasional sweep finds the
-//! records that crashed clients have left behind. Errors are ignored, since the next sweep repeats the work.
+//! records that crashed clients have left behind. Errors are ignored, since the next sweep repeats the work. So are
+//! panics of the store, which would otherwise end the cleanup for good.
 use std::collections::HashMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::{TryStreamExt, stream};
+use futures_util::{FutureExt, TryStreamExt, stream};
 use lock_core::internal::lock;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -113,7 +115,8 @@ async fn delete_emptied<S: Store>(store: &S, emptied: &Emptied<S::Version>, cuto
 }
 
 async fn sweep<S: Store>(store: &S) {
-    let Ok((now, records)) = store.list(Kind::Lock, "").await else { return };
+    let list = AssertUnwindSafe(async { store.list(Kind::Lock, "").await });
+    let Ok(Ok((now, records))) = list.catch_unwind().await else { return };
     let mut abandoned = Vec::new();
     for stored in records {
         let Ok(record) = stored.record else { continue };
@@ -131,5 +134,7 @@ async fn delete<S: Store>(store: &S, mut deletions: Vec<Deletion<S::Version>>) {
     deletions.sort_by(|one, other| one.key.name.cmp(&other.key.name));
     let delete_one =
         |deletion: Deletion<S::Version>| async move { store.delete(&deletion.key, &deletion.version).await };
-    let _ = stream::iter(deletions.into_iter().map(Ok)).try_for_each_concurrent(CONCURRENT_DELETIONS, delete_one).await;
+    let delete_all =
+        stream::iter(deletions.into_iter().map(Ok)).try_for_each_concurrent(CONCURRENT_DELETIONS, delete_one);
+    let _ = AssertUnwindSafe(delete_all).catch_unwind().await;
 }
