@@ -39,6 +39,8 @@ const MAX_LONG_EXTENSIONS: usize = 3;
 pub(crate) struct Keeper {
     lifecycle: Lifecycle,
     driver: Driver,
+    /// Whether the keeper counts in the admission backlog, because its task has not run yet.
+    is_in_backlog: bool,
 }
 
 /// Reports events to a lifecycle, and performs its actions.
@@ -83,15 +85,17 @@ impl Keeper {
     pub(crate) fn new(context: Arc<ClientContext>, lifecycle: Lifecycle, ticket: Ticket, metrics: Metrics) -> Self {
         let registration = context.keepers.register(&ticket);
         let timer = Timer::new(&context.clock);
-        Self { lifecycle, driver: Driver { context, metrics, timer, io: Io::default(), ticket, registration } }
+        let driver = Driver { context, metrics, timer, io: Io::default(), ticket, registration };
+        Self { lifecycle, driver, is_in_backlog: false }
     }
 
     /// Returns the keeper's task, which sends the outcome of the acquisition to `caller`.
     pub(crate) fn keep(mut self, caller: oneshot::Sender<Outcome>) -> Task {
         self.driver.io.caller = Some(caller);
         self.driver.context.admission.backlog.add();
+        self.is_in_backlog = true;
         Box::pin(async move {
-            self.driver.context.admission.backlog.remove();
+            self.leave_backlog();
             let has_panicked = AssertUnwindSafe(self.run(Start::Fresh)).catch_unwind().await.is_err();
             if has_panicked {
                 self.driver.io = Io::default();
@@ -100,8 +104,14 @@ impl Keeper {
         })
     }
 
+    fn leave_backlog(&mut self) {
+        if std::mem::take(&mut self.is_in_backlog) {
+            self.driver.context.admission.backlog.remove();
+        }
+    }
+
     async fn run(&mut self, start: Start) {
-        let Self { lifecycle, driver } = self;
+        let Self { lifecycle, driver, .. } = self;
         let context = Arc::clone(&driver.context);
         let metrics = driver.metrics.clone();
         let mut event = match start {
@@ -150,6 +160,8 @@ impl Keeper {
 /// runtime shuts down.
 impl Drop for Keeper {
     fn drop(&mut self) {
+        // The task is dropped before its first poll if the client's thread cannot start, or its runtime is gone.
+        self.leave_backlog();
         let (context, remote) = (&self.driver.context, &self.lifecycle.remote);
         if remote.needs_release() {
             let until = remote.expires_by(&context.settings.capabilities);

@@ -1,4 +1,5 @@
 //! A busy client, under overload and through outages. The clock is paused.
+mod backlog;
 mod orders;
 mod service;
 
