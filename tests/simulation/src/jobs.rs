@@ -20,7 +20,7 @@ pub(crate) struct Job<'a> {
 
 impl<'a> Job<'a> {
     pub(crate) fn new(op: &'a Operation, lock: Lock, clock: &'a Clock) -> Self {
-        let period_length = Duration::from_secs(op.world.scenario.ttl.as_secs().max(1) * 2);
+        let period_length = op.world.scenario.period_length();
         Self { op, lock: lock.job(op.plan.job()), clock, period_length }
     }
 

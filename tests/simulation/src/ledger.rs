@@ -8,6 +8,7 @@ use lock_core::{Claim, FencingToken, Lease, LockName, Mode, OwnerId};
 
 use crate::plan::Plan;
 use crate::scenario::Kind;
+use crate::takeover_time::RequestRecord;
 
 /// The records of a run. None is ever removed, so a record's index identifies it. A trace shows that index as the
 /// number of the client, operation or claim.
@@ -55,6 +56,8 @@ pub(crate) struct ClientRecord {
     pub(crate) has_exited: bool,
     /// The locks whose takeover marks were open when the client last read them, each with the service's index.
     pub(crate) open_marks: HashSet<(LockName, usize)>,
+    /// The requests of the kinds that a takeover waits for.
+    pub(crate) timed_requests: Vec<RequestRecord>,
 }
 
 pub(crate) struct OperationRecord {

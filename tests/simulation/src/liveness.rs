@@ -9,6 +9,7 @@ use crate::faults::Fault;
 use crate::ledger::{ClaimRecord, Ledger, OperationRecord};
 use crate::scenario::Kind;
 use crate::seed::Family;
+use crate::takeover_time;
 use crate::world::{World, check};
 
 /// How long a client may take to act on a notification. A client starts to watch a grant only after 100 ms.
@@ -16,6 +17,9 @@ const NOTIFICATION_TIME: Duration = Duration::from_millis(100);
 
 /// The longest interval between two requests of a waiter.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The longest backoff of a periodic job, unless the service requests a longer one.
+const JOB_BACKOFF: Duration = Duration::from_secs(2);
 
 /// The length of a turn: how long lock-record reserves a free lock for waiters that do not respond.
 const TURN: Duration = Duration::from_secs(3);
@@ -34,9 +38,7 @@ pub(crate) fn check_wait(world: &World, number: usize, has_lease: Result<bool, &
     let operation = &ledger.operations[number];
     let name = operation.plan.name();
     let elapsed = world.now() - operation.started_at;
-    if let Some(limit) = longest_wait(world, operation) {
-        check!(world, name, elapsed <= limit, "op {number} has waited for {elapsed:?}");
-    }
+    check_deadline(world, &ledger, number, operation);
 
     let is_explained = match has_lease {
         Ok(true) => true,
@@ -46,26 +48,46 @@ pub(crate) fn check_wait(world: &World, number: usize, has_lease: Result<bool, &
     check!(world, name, is_explained, "op {number} has ended after {elapsed:?} for no reason, with {has_lease:?}");
 }
 
-/// Returns how long the wait of `operation` may have lasted, or `None` if no limit applies.
-fn longest_wait(world: &World, operation: &OperationRecord) -> Option<Duration> {
+/// Checks that the wait of operation `number` has not lasted too long.
+fn check_deadline(world: &World, ledger: &Ledger, number: usize, operation: &OperationRecord) {
+    let OperationRecord { plan, started_at, .. } = operation;
+    if plan.is_loop {
+        // A loop has no deadline. `period_checks` checks each of its periods instead.
+        return;
+    }
+    // No task runs during a pause, and a suspend also stops the timers. So the limit counts from the end of the pause.
+    let since = match world.scenario.faults.last_pause(*started_at, world.now()) {
+        Some(resumed_at) => resumed_at + SUSPEND_DETECTION_TIME,
+        None => *started_at,
+    };
+    let elapsed = world.now().saturating_sub(since);
+    let limit = longest_wait(world, ledger, operation);
+    check!(world, plan.name(), elapsed <= limit, "op {number} has waited for {elapsed:?}, instead of {limit:?}");
+}
+
+/// Returns how long the wait of `operation` may have lasted.
+fn longest_wait(world: &World, ledger: &Ledger, operation: &OperationRecord) -> Duration {
     let scenario = &world.scenario;
     let OperationRecord { plan, started_at, .. } = operation;
-    // After a fault, a takeover has no time limit: its requests can outlast the wait, and a late request can restart
-    // the takeover delay.
-    let is_takeover_slow = scenario.has_takeover_delays() && !world.is_settled(*started_at);
-    if plan.is_starved() || plan.kind.is_periodic() || world.was_paused_since(*started_at) || is_takeover_slow {
-        return None;
-    }
-
     // On a store, each response restarts the timeout of a slow call. That can prolong the call by up to one TTL.
     let is_store_slow = scenario.store().is_some() && world.has_faults_since(*started_at);
     let attempt_time = if is_store_slow { scenario.op_timeout + plan.ttl } else { scenario.op_timeout };
     let attempts = plan.permits.max(plan.names.len()) as u32;
     let wait = plan.wait.limit();
-    let limit = if wait.is_zero() { attempt_time * attempts } else { wait };
+    let limit = if plan.kind.is_periodic() {
+        // A job reads its record, and waits for its lock until its period ends. It then reads again, writes, and
+        // confirms its grant. It retries each of these three for one TTL, and the last backoff can be another TTL.
+        let retried_step = plan.ttl + plan.ttl.max(JOB_BACKOFF) + attempt_time;
+        scenario.period_length() + attempt_time * 2 + retried_step * 3
+    } else if wait.is_zero() {
+        attempt_time * attempts
+    } else {
+        wait
+    };
     // If a lock set fails, it waits briefly for the release of the locks that it has already acquired.
     let rollback = if plan.kind == Kind::Set { scenario.op_timeout / 10 } else { Duration::ZERO };
-    Some(limit.saturating_add(rollback + scenario.takeover_time() + scenario.slack()))
+    let takeover = takeover_time::longest(world, ledger, operation);
+    limit.saturating_add(rollback + takeover + plan.starved_time() + scenario.slack())
 }
 
 /// Returns whether `operation` may now report that the lock is contended. That means ending without a lease, and
@@ -236,7 +258,12 @@ pub(crate) fn check_progress(world: &World) {
     }
     for (number, operation) in ledger.operations.iter().enumerate() {
         let plan = &operation.plan;
-        if operation.wait_ended_at.is_none() && plan.kind.acquires() && !plan.is_starved() && !plan.is_loop {
+        if operation.wait_ended_at.is_some() || !plan.kind.acquires() {
+            continue;
+        }
+        // `check_wait` never sees a wait that ends by a cancellation.
+        check_deadline(world, &ledger, number, operation);
+        if !plan.is_starved() && !plan.is_loop {
             check_waiter(world, &ledger, number, operation);
             check_reservation(world, &ledger, number, operation);
         }
@@ -263,12 +290,10 @@ fn check_cleanup(world: &World, ledger: &Ledger, number: usize, record: &ClaimRe
         // The release waits briefly for an extension whose response was lost.
         world.scenario.op_timeout / 10
     };
-    let takeover = if record.lease.is_some() { Duration::ZERO } else { world.scenario.takeover_time() };
+    let takeover =
+        if record.lease.is_some() { Duration::ZERO } else { takeover_time::longest(world, ledger, operation) };
     let since = world.now().saturating_sub(release_delay + takeover + world.scenario.slack());
-    // A late request from any host can open the mark again, which restarts the takeover's delay.
-    let is_takeover_slow = !takeover.is_zero() && (0..world.scenario.hosts).any(|host| !world.is_healthy(host, since));
     let is_overdue = needed_until(record, operation).is_some_and(|until| until < since)
-        && !is_takeover_slow
         && !record.is_abandoned
         && !has_given_up
         && world.is_healthy(host, since);

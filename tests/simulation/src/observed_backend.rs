@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use crate::faults::Fault;
 use crate::safety::{self, Request};
 use crate::services::{FORCE_RELEASE, Network, Service};
+use crate::takeover_time::{Step, TimedRequest};
 use crate::{orderly_checks, period_checks};
 
 pub(crate) struct ObservedBackend {
@@ -52,6 +53,7 @@ impl ObservedBackend {
     /// Raises the watermark `name`, which is the takeover mark of `lock`.
     async fn raise_mark(&self, lock: &LockName, name: &LockName, to: u64) -> Result<u64> {
         let Network { world, client, host, service, .. } = &*self.network;
+        let request = TimedRequest::start(&self.network, Step::Mark, lock);
         let response = AssertUnwindSafe(self.backend.raise_watermark(name, to)).catch_unwind().await;
         let mark = match response {
             Ok(result) => result?,
@@ -67,9 +69,11 @@ impl ObservedBackend {
         };
         world
             .log(&[lock.as_str()], format_args!("host {host}: has raised {name} to {to} at service {service}: {mark}"));
-        match to {
-            0 => orderly_checks::record_read(world, *client, (lock.clone(), *service), mark),
-            _ => orderly_checks::check_raise(world, *client, (lock.clone(), *service), to),
+        if to == 0 {
+            request.record_read(mark);
+            orderly_checks::record_read(world, *client, (lock.clone(), *service), mark);
+        } else {
+            orderly_checks::check_raise(world, *client, (lock.clone(), *service), to);
         }
         if self.network.suffers(Fault::LostGrant) {
             self.service.lose_grants(lock);
@@ -114,6 +118,7 @@ impl Backend for ObservedBackend {
             Extension::Extended { ttl, .. } => format!("extended to {ttl:?}"),
             Extension::Lost => "lost".to_owned(),
         };
+        let _request = TimedRequest::start(&self.network, Step::Extension, &claim.name);
         self.observe(Request::Extend, claim, self.backend.extend(claim), describe).await
     }
 

@@ -7,7 +7,7 @@ use crate::world::{World, check};
 /// A lock, and the index of a service that stores its takeover mark.
 pub(crate) type MarkId = (LockName, usize);
 
-fn is_open(mark: u64) -> bool {
+pub(crate) fn is_open(mark: u64) -> bool {
     mark / 1000 % 2 == 1
 }
 

@@ -144,6 +144,11 @@ impl Plan {
         matches!(self.interruption, Some(Interruption::Starve { .. }))
     }
 
+    /// Returns for how long the task may stop polling the operation.
+    pub(crate) fn starved_time(&self) -> Duration {
+        if let Some(Interruption::Starve { time, .. }) = self.interruption { time } else { Duration::ZERO }
+    }
+
     /// Returns whether a lease can end without a fault, before the holder releases it.
     pub(crate) fn limits_hold(&self) -> bool {
         !self.auto_extend || self.max_hold.is_some()

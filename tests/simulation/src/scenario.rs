@@ -130,6 +130,11 @@ impl Scenario {
         (self.ttl + self.clock_margin()) * 4
     }
 
+    /// Returns the length of a periodic job's period.
+    pub(crate) fn period_length(&self) -> Duration {
+        Duration::from_secs(self.ttl.as_secs().max(1) * 2)
+    }
+
     /// Returns the tolerance for time limits: how long a few calls take without a fault. It has to cover an acquire in
     /// a migration, which takes four round trips.
     pub(crate) fn slack(&self) -> Duration {

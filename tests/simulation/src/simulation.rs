@@ -8,7 +8,7 @@
 //! | `host`, `host_faults`, `migration` | the hosts, and what happens to them |
 //! | `workload`, `api_calls`, `spawned`, `jobs`, `orders`, `operation` | everything above the client |
 //! | `observed_backend`, `services` | everything below the client |
-//! | `safety`, `liveness`, `period_checks`, `orderly_checks`, `leaks` | the checks |
+//! | `safety`, `liveness`, `takeover_time`, `period_checks`, `orderly_checks`, `leaks` | the checks |
 //! | `world`, `ledger`, `load`, `trace` | the shared state of a run, its ground truth, and its events |
 //!
 //! A run is repeatable only if lock-core handles events in a repeatable order. For that reason, lock-core uses only
@@ -41,6 +41,7 @@ mod search;
 mod seed;
 mod services;
 mod spawned;
+mod takeover_time;
 mod trace;
 mod workload;
 mod world;
