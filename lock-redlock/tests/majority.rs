@@ -163,7 +163,7 @@ async fn new_servers_grant_immediately_if_all_respond() {
     // The lock always looks free, but the waiter must not retry in a busy loop.
     let start = Instant::now();
     client.watch(&claim, Watching::Turn).await;
-    assert!(start.elapsed() >= Duration::from_secs(1), "{:?}", start.elapsed());
+    assert_eq!(start.elapsed(), Duration::from_secs(1));
     sleep(error.retry_after().unwrap()).await;
     acquire(&client).await;
 }
@@ -368,4 +368,67 @@ async fn the_fence_of_one_server_does_not_choose_the_token() {
         Arc::new(server.clone()).ask(Request::new(&first, withdraw)).await.unwrap();
     }
     assert!(expect_grant(&client, &claim()).await.as_u64() < now + 9_000_000);
+}
+
+/// Limits the TTL that each server grants. A server with `None` does not respond.
+fn grant_seconds(servers: &[MemoryServer], ttls: &[Option<u64>]) {
+    for (server, seconds) in servers.iter().zip(ttls) {
+        match seconds {
+            Some(seconds) => server.limit_ttl(Duration::from_secs(*seconds)),
+            None => server.delay(NEVER),
+        }
+    }
+}
+
+/// Returns the lease for a grant of `seconds`, which is shorter by the default drift of 1%.
+fn lease_of(seconds: u64) -> Duration {
+    Duration::from_millis(seconds * 990)
+}
+
+/// Checks that an acquire and an extension in both modes last for `shortest` seconds, if the servers grant `ttls`.
+async fn assert_quorum_ttl(servers: &[MemoryServer], ttls: &[Option<u64>], shortest: u64) {
+    let client = client(servers);
+    for mode in [Mode::Exclusive, Mode::Shared] {
+        let mut claim = Claim::new(format!("{mode:?}").parse().unwrap(), TTL);
+        claim.mode = mode;
+        grant_seconds(servers, ttls);
+        let Attempt::Granted(grant) = claim.try_acquire_on(&client).await.unwrap() else { panic!("it is free") };
+        assert_eq!(grant.ttl, lease_of(shortest), "{mode:?}, {ttls:?}");
+
+        claim.token = Some(grant.token);
+        claim.place = grant.place;
+        grant_seconds(servers, &Vec::from_iter(ttls.iter().map(|ttl| ttl.map(|seconds| seconds + 1))));
+        let Extension::Extended { ttl, .. } = client.extend(&claim).await.unwrap() else { panic!("it is held") };
+        assert_eq!(ttl, lease_of(shortest + 1), "{mode:?}, {ttls:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_has_the_shortest_ttl_of_its_quorum() {
+    let mut ttls = [Some(20), Some(24), Some(28), None, None];
+    for _ in 0..ttls.len() {
+        assert_quorum_ttl(&servers::<5>().await, &ttls, 20).await;
+        ttls.rotate_left(1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_much_shorter_ttl_is_left_out_if_the_other_servers_are_a_quorum() {
+    assert_quorum_ttl(&servers::<3>().await, &[Some(5), Some(28), Some(20)], 20).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_on_new_servers_has_the_shortest_ttl_of_all() {
+    assert_quorum_ttl(&new_servers::<3>(), &[Some(28), Some(5), Some(20)], 5).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_votes_once_it_has_been_up_for_the_longest_lease() {
+    for (uptime, has_quorum) in [(RedlockConfig::LONGEST_LEASE - TICK, false), (RedlockConfig::LONGEST_LEASE, true)] {
+        let servers = new_servers::<3>();
+        servers[2].delay(NEVER);
+        sleep(uptime).await;
+        let attempt = client(&servers).try_acquire(&claim()).await;
+        assert_eq!(matches!(attempt, Ok(Attempt::Granted(_))), has_quorum, "{uptime:?}: {attempt:?}");
+    }
 }

@@ -29,6 +29,8 @@ struct State {
     request_count: usize,
     /// Whether a rival's withdrawn proposal with a higher token precedes every acquire.
     is_outbidding: bool,
+    /// The longest TTL that the server grants.
+    max_ttl: Duration,
 }
 
 struct Lock {
@@ -52,6 +54,7 @@ impl MemoryServer {
             delay: Duration::ZERO,
             request_count: 0,
             is_outbidding: false,
+            max_ttl: Duration::MAX,
         };
         Self { name, clock, state: Arc::new(Mutex::new(state)), changes: watch::Sender::new(()) }
     }
@@ -80,6 +83,12 @@ impl MemoryServer {
     #[allow(dead_code, reason = "the conformance suite does not use it")]
     pub(crate) fn outbid(&self) {
         self.state().is_outbidding = true;
+    }
+
+    /// Grants at most `ttl` to each further request.
+    #[allow(dead_code, reason = "the conformance suite does not use it")]
+    pub(crate) fn limit_ttl(&self, ttl: Duration) {
+        self.state().max_ttl = ttl;
     }
 
     #[allow(dead_code, reason = "the conformance suite does not use it")]
@@ -152,6 +161,7 @@ impl MemoryServer {
         state.request_count += 1;
         let age = now.since(state.started);
         let is_outbidding = state.is_outbidding;
+        let ttl = request.ttl.min(state.max_ttl);
         let lock = state.lock(&request.name, now);
         if let Action::Acquire(grant) = request.action
             && is_outbidding
@@ -160,8 +170,8 @@ impl MemoryServer {
             lock.shared.record.decide(Action::Withdraw(rival), wall);
         }
         let decision = match mode {
-            Mode::Shared => lock.shared.decide_for_reader(request.action, stamp, request.ttl, wall),
-            _ => lock.shared.decide_for_writer(request.action, request.ttl, wall),
+            Mode::Shared => lock.shared.decide_for_reader(request.action, stamp, ttl, wall),
+            _ => lock.shared.decide_for_writer(request.action, ttl, wall),
         };
         let answer = match (decision, request.action) {
             (Decision::Yes, Action::Acquire(grant) | Action::Extend(grant) | Action::Restore(grant)) => {
