@@ -31,6 +31,7 @@ mod short_lived_errors;
 mod spawning;
 mod spawning_runtimes;
 mod takeover;
+mod takeover_deadlines;
 mod url;
 mod waiting;
 mod watches;
