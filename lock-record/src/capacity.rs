@@ -51,3 +51,20 @@ impl Load {
         total <= CAPACITY
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn readers_fit_up_to_the_capacity() {
+        let others = || (1..=10).map(|client| Load { client, share: 750 });
+        assert_eq!([500, 501].map(|share| Load { client: 0, share }.fits(others())), [true, false]);
+    }
+
+    #[test]
+    fn the_readers_of_eight_clients_always_fit() {
+        let busy = |client| Load { client, share: u32::MAX };
+        assert_eq!([8, 9].map(|clients| busy(0).fits((1..clients).map(busy))), [true, false]);
+    }
+}

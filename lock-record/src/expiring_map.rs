@@ -40,3 +40,27 @@ impl<T> ExpiringMap<T> {
         self.values.clear();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_value_is_forgotten_and_pruned_at_its_maximum_age() {
+        let max_age = Duration::from_secs(1);
+        let millisecond = Duration::from_millis(1);
+        let [young, old, unused, new] = ["a", "b", "c", "d"].map(|name| crate::Kind::Lock.key(&name.parse().unwrap()));
+        let mut map = ExpiringMap::new(max_age);
+        for key in [&young, &old, &unused] {
+            map.insert(key, ());
+        }
+        sleep(max_age - millisecond).await;
+        assert!(map.take(&young).is_some());
+        sleep(millisecond).await;
+        assert!(map.take(&old).is_none());
+        map.insert(&new, ());
+        assert_eq!(map.values.len(), 1);
+    }
+}

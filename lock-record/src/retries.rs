@@ -33,3 +33,22 @@ impl Retries {
         if self.first_retry_at.is_some() { error.with_possible_effect() } else { error }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_retry_needs_time_for_its_delay_and_two_attempts() {
+        let ms = Duration::from_millis;
+        let mut retries = Retries::default();
+        let mut is_allowed = || retries.allow_another(ms(1000), ms(100), ms(200)).is_ok();
+        assert!(is_allowed());
+        sleep(ms(499)).await;
+        assert!(is_allowed());
+        sleep(ms(1)).await;
+        assert!(!is_allowed());
+    }
+}

@@ -68,3 +68,17 @@ impl From<ServerTime> for SystemTime {
         Self::UNIX_EPOCH + Duration::from_micros(time.0)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_clock_skew_is_at_most_an_hour() {
+        let read = |skew: &str| {
+            let url: lock_core::LockUrl = format!("s3://locks?clock_skew={skew}").parse().unwrap();
+            clock_skew(&mut url.settings(), Duration::ZERO).ok()
+        };
+        assert_eq!(["3600s", "3600001ms"].map(read), [Some(MAX_CLOCK_SKEW), None]);
+    }
+}

@@ -164,6 +164,12 @@ mod tests {
     }
 
     #[test]
+    fn the_drift_is_from_zero_to_less_than_a_half() {
+        let is_valid = |drift: &str| parse(&format!("redlock://a,b,c?drift={drift}")).is_ok();
+        assert_eq!(["-0.0001", "0", "0.4999", "0.5"].map(is_valid), [false, true, true, false]);
+    }
+
+    #[test]
     fn the_setters_replace_the_settings_of_every_server() {
         let config = parse("redlocks://old@a,b,c?ca=/old&password_file=/old")
             .unwrap()

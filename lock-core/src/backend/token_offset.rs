@@ -230,4 +230,11 @@ mod tests {
         assert!(error.to_string().contains("set a lower offset"), "{error}");
         assert!(client(&store, 0).lock("a").inspect().await.unwrap().is_none());
     }
+
+    #[test]
+    fn an_offset_may_lift_a_token_to_the_maximum() {
+        let backend = OffsetTokens::new(Arc::new(MemoryBackend::new()), FencingToken::MAX.as_u64() - 1);
+        let lifted = [1, 2].map(|token| backend.client_token(FencingToken::new(token).unwrap()).ok());
+        assert_eq!(lifted, [Some(FencingToken::MAX), None]);
+    }
 }

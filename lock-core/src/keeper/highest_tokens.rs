@@ -50,3 +50,18 @@ impl HighestTokens {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_name_is_forgotten_only_beyond_the_limit() {
+        let name = |number: usize| LockName::new(number.to_string()).unwrap();
+        for (names, oldest) in [(NAMES.get(), Some(FencingToken::MAX)), (NAMES.get() + 1, None)] {
+            let highest = HighestTokens::default();
+            (0..names).for_each(|number| highest.record(&name(number), FencingToken::MAX));
+            assert_eq!(highest.get(&name(0)), oldest);
+        }
+    }
+}

@@ -310,4 +310,12 @@ mod tests {
         queues.report_outage(&name, None);
         assert!(second.position().outage.is_none());
     }
+
+    #[test]
+    fn the_front_has_a_limited_number_of_readers() {
+        let queues = Arc::<LocalQueues>::default();
+        let name = LockName::new("a").unwrap();
+        let readers = Vec::from_iter((0..=FRONT_READERS).map(|_| queues.join(&name, Mode::Shared)));
+        assert_eq!(readers.iter().position(|reader| !reader.is_at_front()), Some(FRONT_READERS));
+    }
 }

@@ -60,3 +60,23 @@ impl Drop for ReleasePermit<'_> {
         self.0.completed.notify_one();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn releases_beyond_the_limit_wait_for_a_stall_which_doubles_it() {
+        let limit = ReleaseLimit::default();
+        let started = Instant::now();
+        let mut permits = Vec::new();
+        for (in_flight, stalls) in [(LIMIT, 0), (LIMIT + 1, 1), (LIMIT * 2, 1), (LIMIT * 2 + 1, 2)] {
+            while permits.len() < in_flight {
+                permits.push(limit.acquire().await);
+            }
+            assert_eq!(started.elapsed(), STALL * stalls, "{in_flight}");
+        }
+    }
+}

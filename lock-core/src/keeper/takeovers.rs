@@ -48,3 +48,22 @@ impl Drop for TakeoverCount {
         });
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_end_waits_for_a_running_takeover_until_the_timeout() {
+        let takeovers = Takeovers::default();
+        let started = Instant::now();
+        let running = takeovers.count();
+        takeovers.end().await;
+        assert_eq!(started.elapsed(), END_TIMEOUT);
+        drop(running);
+        takeovers.end().await;
+        assert_eq!(started.elapsed(), END_TIMEOUT);
+    }
+}

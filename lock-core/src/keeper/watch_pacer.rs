@@ -71,3 +71,33 @@ impl WatchPacer {
         Arc::clone(&self.checks).acquire_owned().await.expect("the semaphore is never closed")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn watches_beyond_the_limit_start_in_the_next_interval() {
+        let clock = Clock::tokio();
+        let service = Service::new(Arc::new(crate::MemoryBackend::new()), &clock, crate::Timeouts::default());
+        let pacer = WatchPacer::new(&clock);
+        let started = clock.now();
+        for earlier_watches in 0..=STARTS_PER_INTERVAL * 2 {
+            pacer.wait_to_watch(&service).await;
+            assert_eq!(clock.now().since(started), INTERVAL * (earlier_watches / STARTS_PER_INTERVAL));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_check_beyond_the_limit_waits_for_another_to_end() {
+        let pacer = WatchPacer::new(&Clock::tokio());
+        let start_check = || tokio::time::timeout(INTERVAL, pacer.wait_to_check());
+        let mut running = Vec::new();
+        for _ in 0..CONCURRENT_CHECKS {
+            running.push(start_check().await.unwrap());
+        }
+        assert!(start_check().await.is_err());
+        running.pop();
+        assert!(start_check().await.is_ok());
+    }
+}

@@ -37,3 +37,17 @@ impl Rejections {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejections_are_tolerated_until_the_grace_period_ends() {
+        let start = BootTime::from_boot(Duration::ZERO);
+        let denied = Error::new(ErrorKind::Denied, "no permission");
+        let mut rejections = Rejections::None;
+        let times = [Duration::ZERO, GRACE_PERIOD - Duration::from_nanos(1), GRACE_PERIOD];
+        assert_eq!(times.map(|after| rejections.tolerates(&denied, start + after)), [true, true, false]);
+    }
+}

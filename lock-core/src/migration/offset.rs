@@ -51,6 +51,8 @@ mod tests {
 
     #[test]
     fn where_there_is_no_room_there_is_no_offset() {
-        assert_eq!(offset(FencingToken::MAX.as_u64() - MARGIN, 1), None);
+        let highest = FencingToken::MAX.as_u64();
+        assert_eq!(offset(highest - MARGIN, 1), None);
+        assert_eq!([highest - MARGIN, highest - MARGIN + 1].map(|new| offset(1, new)), [Some(0), None]);
     }
 }

@@ -43,3 +43,20 @@ impl RateLimit {
         Some(std::mem::take(&mut state.suppressed))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_burst_of_events_is_followed_by_one_per_interval() {
+        let millisecond = Duration::from_millis(1);
+        let limit = RateLimit::new(&Clock::tokio());
+        assert!((0..BURST).all(|_| limit.admit() == Some(0)));
+        assert_eq!(limit.admit(), None);
+        tokio::time::sleep(INTERVAL - millisecond).await;
+        assert_eq!(limit.admit(), None);
+        tokio::time::sleep(millisecond).await;
+        assert_eq!([limit.admit(), limit.admit()], [Some(2), None]);
+    }
+}

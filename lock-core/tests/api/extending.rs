@@ -84,7 +84,9 @@ async fn min_hold_lasts_however_long_extensions_take() {
         let start = Instant::now();
         drop(locks.client().lock("tick").ttl(TTL).min_hold(min_hold).acquire().await.unwrap());
         drop(locks.client().lock("tick").acquire().await.unwrap());
-        assert!(start.elapsed() >= min_hold, "extensions take {latency} ms: {:?}", start.elapsed());
+        // The release may wait for an extension that is in flight.
+        let expected = min_hold..=min_hold + Duration::from_millis(latency);
+        assert!(expected.contains(&start.elapsed()), "extensions take {latency} ms: {:?}", start.elapsed());
     }
 }
 
@@ -99,7 +101,7 @@ async fn a_release_returns_even_if_an_extension_follows_during_min_hold() {
     let start = Instant::now();
     let (released, again) = tokio::join!(guard.release(), guard.release());
     assert_eq!((released.unwrap(), again.unwrap()), (Release::Released, Release::Released));
-    assert!(start.elapsed() >= TTL * 2);
+    assert_eq!(start.elapsed(), TTL * 2);
     // The extension has completed, whether it came before or after the release.
     assert!(extending.is_finished());
 }

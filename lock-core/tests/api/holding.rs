@@ -67,7 +67,7 @@ async fn loss_is_reported_at_the_deadline_while_the_extension_hangs() {
     locks.hang(Op::Extend);
     let start = Instant::now();
     assert_eq!(guard.lost().await, LossReason::Expired);
-    assert!(start.elapsed() < TTL);
+    assert_eq!(start.elapsed(), TTL - TTL / 500 - Duration::from_millis(2));
     assert_eq!(guard.release().await.unwrap(), Release::NotHeld);
 }
 
@@ -187,8 +187,9 @@ async fn extend_counts_from_now_and_adds_nothing() {
     }
     assert_eq!(guard.token(), token);
     let start = Instant::now();
+    let remaining = guard.remaining();
     guard.lost().await;
-    assert!(start.elapsed() <= TTL);
+    assert_eq!(start.elapsed(), remaining);
 }
 
 #[tokio::test(start_paused = true)]
@@ -280,7 +281,7 @@ async fn a_check_does_not_extend_a_lock_without_auto_extend() {
     let start = Instant::now();
     client.lock("a").force_release(Some(FencingToken::MAX)).await.unwrap();
     assert_eq!(guard.lost().await, LossReason::Expired);
-    assert!(start.elapsed() < TTL);
+    assert_eq!(start.elapsed(), TTL - TTL / 500 - Duration::from_millis(2));
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,6 +11,7 @@ mod finishing;
 mod futures;
 mod holding;
 mod leaving_takeovers;
+mod limits;
 mod many_locks;
 mod memory;
 mod migration;

@@ -16,7 +16,7 @@ async fn a_granted_ttl_below_the_requested_one_shortens_the_lease() {
     assert_eq!(guard.ttl(), TTL / 2);
     let start = Instant::now();
     guard.lost().await;
-    assert!(start.elapsed() < TTL / 2);
+    assert_eq!(start.elapsed(), TTL / 2 - TTL / 2 / 500 - Duration::from_millis(2));
 }
 
 #[tokio::test(start_paused = true)]

@@ -41,7 +41,7 @@ async fn a_leaked_guard_loses_the_lock_at_max_hold() {
     std::mem::forget(guard);
     let start = Instant::now();
     assert_eq!(lost.await, LossReason::MaxHold);
-    assert!(start.elapsed() <= TTL * 3 + Duration::from_millis(2), "{:?}", start.elapsed());
+    assert_eq!(start.elapsed(), TTL * 3);
     sleep(Duration::from_millis(1)).await;
     assert!(locks.client().lock("a").try_acquire().await.unwrap().is_some());
 }
@@ -68,7 +68,7 @@ async fn release_waits_for_min_hold() {
     let start = Instant::now();
     let guard = locks.client().lock("tick").ttl(TTL).min_hold(TTL).acquire().await.unwrap();
     assert_eq!(guard.release().await.unwrap(), Release::Released);
-    assert!(start.elapsed() >= TTL);
+    assert_eq!(start.elapsed(), TTL);
 }
 
 #[tokio::test(start_paused = true)]

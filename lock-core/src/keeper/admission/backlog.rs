@@ -45,3 +45,26 @@ impl Backlog {
         Some(now.since(filled_at))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn it_is_full_from_its_maximum_and_remembers_that_down_to_half_of_it() {
+        let clock = Clock::tokio();
+        let backlog = Backlog::default();
+        (1..MAX).for_each(|_| backlog.add());
+        assert_eq!(backlog.full_for(&clock), None);
+        backlog.add();
+        assert_eq!(backlog.full_for(&clock), Some(Duration::ZERO));
+
+        let second = Duration::from_secs(1);
+        tokio::time::sleep(second).await;
+        for (removed, full_for) in [(MAX / 2, second), (MAX / 2 + 1, Duration::ZERO)] {
+            (0..removed).for_each(|_| backlog.remove());
+            (0..removed).for_each(|_| backlog.add());
+            assert_eq!(backlog.full_for(&clock), Some(full_for));
+        }
+    }
+}

@@ -61,3 +61,31 @@ impl Health {
 pub(super) fn is_failure(error: &Error) -> bool {
     error.kind() == ErrorKind::Unavailable
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NANOSECOND: Duration = Duration::from_nanos(1);
+    const START: BootTime = BootTime::from_boot(Duration::ZERO);
+
+    #[test]
+    fn a_service_is_unresponsive_from_the_limit_on() {
+        let limit = Duration::from_millis(500);
+        let mut health = Health::default();
+        health.on_start(START);
+        assert!(!health.is_unresponsive_for(limit, START + (limit - NANOSECOND)));
+        assert!(health.is_unresponsive_for(limit, START + limit));
+    }
+
+    #[test]
+    fn an_idle_client_remembers_a_failure_until_it_is_stale() {
+        let mut health = Health::default();
+        health.on_failure(&Error::new(ErrorKind::Unavailable, "no response"), false);
+        health.on_idle(START);
+        health.forget_if_stale(START + STALE_AFTER);
+        assert!(health.last_error.is_some());
+        health.forget_if_stale(START + STALE_AFTER + NANOSECOND);
+        assert!(health.last_error.is_none());
+    }
+}

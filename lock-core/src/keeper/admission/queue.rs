@@ -82,3 +82,30 @@ impl Queue {
         is_due
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_burst_of_probes_is_followed_by_one_per_interval() {
+        let start = BootTime::from_boot(Duration::ZERO);
+        let mut queue = Queue::default();
+        let mut count_probes = |after| (0..100).filter(|_| queue.take_probe(start + after)).count();
+        assert_eq!(count_probes(Duration::ZERO), PROBE_BURST as usize);
+        assert_eq!(count_probes(PROBE_INTERVAL - Duration::from_nanos(1)), 0);
+        assert_eq!(count_probes(PROBE_INTERVAL), 1);
+        assert_eq!(count_probes(PROBE_INTERVAL * 100), PROBE_BURST as usize);
+    }
+
+    #[test]
+    fn a_call_needs_more_than_twice_the_latency_or_half_of_its_wait() {
+        let at = |millis| BootTime::from_boot(Duration::from_millis(millis));
+        let entry = Entry { queued_at: at(0), deadline: at(1000), signal: Arc::new(Signal::new(&Arc::default())) };
+        for (latency, too_late) in [(100, 800), (400, 500)] {
+            let latency = Duration::from_millis(latency);
+            assert!(entry.can_succeed(latency, at(too_late - 1)));
+            assert!(!entry.can_succeed(latency, at(too_late)));
+        }
+    }
+}
