@@ -26,6 +26,7 @@ pub(crate) fn scenario(family: Family, rng: &mut Rng) -> Scenario {
         Family::Chain => chain(&mut scenario, rng),
         Family::Orderly => orderly(&mut scenario, rng),
         Family::Handlers => handlers(&mut scenario, rng),
+        Family::Marks => marks(&mut scenario, rng),
     }
     scenario
 }
@@ -214,6 +215,16 @@ fn handlers(scenario: &mut Scenario, rng: &mut Rng) {
         let drain = Episode::everywhere(Fault::Drain, at..at);
         scenario.faults.episodes.push(Episode { host: Some(rng.usize(..scenario.hosts)), ..drain });
     }
+    scenario.faults.episodes.sort_by_key(|episode| episode.start);
+}
+
+fn marks(scenario: &mut Scenario, rng: &mut Rng) {
+    scenario.faults.episodes.clear();
+    takeover(scenario, rng);
+    scenario.kinds = subset(rng, &[Exclusive, Permit, Set]);
+    let start = up_to(rng, scenario.ttl * 4);
+    let refusals = Episode::everywhere(Fault::MarkRefusal, start..start + scenario.ttl * 4 + scenario.op_timeout);
+    scenario.faults.episodes.push(Episode { percent: pick(rng, &[50, 100, 100]), ..refusals });
     scenario.faults.episodes.sort_by_key(|episode| episode.start);
 }
 

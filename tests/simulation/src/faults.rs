@@ -42,6 +42,8 @@ pub(crate) enum Fault {
     LostGrant,
     /// An acquire call is dropped, as if it had timed out. The other calls in its batch continue.
     Cancellation,
+    /// A request for a takeover mark fails without effect. The other requests succeed, so the takeover keeps its lease.
+    MarkRefusal,
 }
 
 impl Fault {
@@ -74,7 +76,8 @@ impl Fault {
     }
 
     pub(crate) fn affects_requests(self) -> bool {
-        !(self.affects_only_watches() || self.is_pause() || matches!(self, Self::LostGrant | Self::Cancellation))
+        let is_above_network = matches!(self, Self::LostGrant | Self::Cancellation | Self::MarkRefusal);
+        !(self.affects_only_watches() || self.is_pause() || is_above_network)
     }
 
     pub(crate) fn affects_only_watches(self) -> bool {

@@ -53,6 +53,10 @@ impl ObservedBackend {
     /// Raises the watermark `name`, which is the takeover mark of `lock`.
     async fn raise_mark(&self, lock: &LockName, name: &LockName, to: u64) -> Result<u64> {
         let Network { world, client, host, service, .. } = &*self.network;
+        if self.network.suffers(Fault::MarkRefusal) {
+            world.log(&[lock.as_str()], format_args!("host {host}: its request for {name} is refused"));
+            return Err(Error::new(ErrorKind::Unavailable, "refused").without_effect());
+        }
         let request = TimedRequest::start(&self.network, Step::Mark, lock);
         let response = AssertUnwindSafe(self.backend.raise_watermark(name, to)).catch_unwind().await;
         let mark = match response {

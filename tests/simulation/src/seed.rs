@@ -28,10 +28,12 @@ pub(crate) enum Family {
     /// Like `Far`, `Record` or `Takeover`. Most holders use `spawn`, their callers are often dropped, and rollouts
     /// drain the clients.
     Handlers,
+    /// Like `Takeover`. Only the requests for the marks fail, for longer than most callers wait.
+    Marks,
 }
 
 impl Family {
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::Near,
         Self::Far,
         Self::Record,
@@ -41,6 +43,7 @@ impl Family {
         Self::Chain,
         Self::Orderly,
         Self::Handlers,
+        Self::Marks,
     ];
 
     fn name(self) -> String {

@@ -51,7 +51,7 @@ use std::process::Command;
 
 use self::run::run;
 use self::search::{SEED_VARIABLE, search};
-use self::seed::Family::{Crowd, Far, Handlers, Near, Orderly, Record, Takeover};
+use self::seed::Family::{Crowd, Far, Handlers, Marks, Near, Orderly, Record, Takeover};
 use self::seed::Seed;
 use self::trace::Events;
 
@@ -86,6 +86,11 @@ fn fixed_orderly_seeds() {
 #[test]
 fn fixed_handler_seeds() {
     search((0..200).map(|number| Seed::new(Handlers, number)));
+}
+
+#[test]
+fn fixed_mark_seeds() {
+    search((0..60).map(|number| Seed::new(Marks, number)));
 }
 
 #[test]
