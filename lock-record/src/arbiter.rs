@@ -294,3 +294,6 @@ async fn write_request<S: Store>(
     records.write(&key, &snapshot, &mut record).await?;
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

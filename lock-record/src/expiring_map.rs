@@ -58,9 +58,11 @@ mod tests {
         }
         sleep(max_age - millisecond).await;
         assert!(map.take(&young).is_some());
+        map.insert(&young, ());
         sleep(millisecond).await;
         assert!(map.take(&old).is_none());
         map.insert(&new, ());
-        assert_eq!(map.values.len(), 1);
+        assert_eq!(map.values.len(), 2);
+        assert!(map.take(&young).is_some());
     }
 }

@@ -41,3 +41,6 @@ pub use {record::ForeignHolder, time::clock_skew};
 /// The counters and queues of a part of the backend, each with its name and size. All are zero in an idle backend. Each
 /// `usage` method destructures its type without `..`, so that the compiler points out a new field.
 type Usage = Vec<(&'static str, usize)>;
+
+#[cfg(test)]
+mod tests;
