@@ -46,3 +46,6 @@ pub use config::RedlockConfig;
 pub use lock_core::Tls;
 pub use lock_redis::RedisConfig;
 pub use redis::Redis;
+
+#[cfg(test)]
+mod tests;

@@ -39,3 +39,17 @@ impl Votes {
 pub const fn majority(servers: usize) -> usize {
     servers / 2 + 1
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[expect(deprecated, reason = "the former name has to keep working")]
+    fn a_quorum_is_a_majority_of_old_servers_or_all_servers() {
+        for (yes, of_old, is_quorum) in [(3, 3, true), (4, 2, false), (5, 0, true)] {
+            let votes = Votes { yes, of_old };
+            assert_eq!([votes.is_quorum(5), votes.carry(5)], [is_quorum; 2], "{votes:?}");
+        }
+    }
+}

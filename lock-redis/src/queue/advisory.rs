@@ -30,6 +30,13 @@ pub struct QueueEntry {
     pub retry_after: Option<Duration>,
 }
 
+impl QueueEntry {
+    /// Creates an entry, for a test double of a server.
+    pub fn new(place: Place, state: QueueState, retry_after: Option<Duration>) -> Self {
+        Self { place, state, retry_after }
+    }
+}
+
 /// The state of a lock for one of its waiters.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -70,20 +70,16 @@ impl<'a> Tally<'a> {
         if self.has_quorum() {
             return self.agrees_on_ttl();
         }
-
-        let accepted = self.accepted();
-        let at_best = Votes { yes: accepted.yes + pending, of_old: accepted.of_old + pending };
-        let can_reach_quorum = at_best.is_quorum(self.responses.len());
-        if can_reach_quorum || self.votes().count() < self.majority() {
+        if self.votes().count() < self.majority() {
             return false;
         }
 
-        // The request can no longer reach a quorum, but the caller also needs to know why. There are two known causes:
-        // another token is needed, or other clients hold the lock on too many servers.
+        // Without a quorum, the caller needs to know the cause: another token is needed, or other clients hold the lock
+        // on too many servers. Either cause rules out a quorum.
         if self.needs_another_token() {
             return self.agrees_on_next_token();
         }
-        let possibly_free = accepted.yes + self.fences().count() + pending;
+        let possibly_free = self.accepted().yes + self.fences().count() + pending;
         possibly_free < self.majority()
     }
 
@@ -245,3 +241,6 @@ pub(crate) fn most_common<'a>(all: impl Iterator<Item = &'a StoredGrant> + Clone
     let copies = |grant: &StoredGrant| all.clone().filter(|other| other.value == grant.value).count();
     all.clone().map(|grant| (grant, copies(grant))).max_by_key(|(_, copies)| *copies)
 }
+
+#[cfg(test)]
+mod tests;

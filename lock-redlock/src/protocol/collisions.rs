@@ -67,3 +67,20 @@ impl Collisions {
         max_delay.mul_f64(fastrand::f64())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_backoff_after_split_votes_grows_from_one_round_trip_to_four_within_limits() {
+        for (round_trip, expected) in
+            [(0, [2, 4, 8, 16, 32, 32]), (20, [20, 40, 80, 80, 80, 80]), (1000, [250, 500, 500, 500, 500, 500])]
+        {
+            let collisions = Collisions::default();
+            collisions.record_round_trip(Duration::from_millis(round_trip));
+            let mut backoff = collisions.split_backoff();
+            assert_eq!(expected.map(|_| backoff.advance().as_millis()), expected);
+        }
+    }
+}

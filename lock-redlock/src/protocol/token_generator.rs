@@ -97,3 +97,6 @@ fn highest_within_reach(withdrawn: &BTreeSet<Grant>, candidate: Grant) -> Option
     let limit = Grant { token: candidate.token.saturating_add(micros(FENCE_AHEAD)), ..candidate };
     withdrawn.range(candidate..=limit).next_back().map(|proposal| proposal.token)
 }
+
+#[cfg(test)]
+mod tests;
