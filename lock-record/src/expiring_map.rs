@@ -64,5 +64,8 @@ mod tests {
         map.insert(&new, ());
         assert_eq!(map.values.len(), 2);
         assert!(map.take(&young).is_some());
+        sleep(max_age).await;
+        map.insert(&young, ());
+        assert_eq!(map.values.len(), 1);
     }
 }

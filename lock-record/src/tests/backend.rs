@@ -88,6 +88,7 @@ async fn closing_deletes_an_emptied_record_once_and_then_closes_the_store() {
     let backend = store.backend();
     backend.raise_watermark(&name("a"), 1).await.unwrap();
     backend.clear_watermark(&name("a")).await.unwrap();
+    assert_eq!(backend.leftovers(), [("records to delete", 1)]);
     store.take_calls();
     for expected in [vec!["delete", "close"], vec!["close"]] {
         backend.close().await;
@@ -103,4 +104,9 @@ fn the_store_manages_the_connection() {
         store.backend().set_timeouts(Timeouts::default());
         assert_eq!(store.take_calls(), ["set_timeouts"]);
     }
+}
+
+#[test]
+fn a_grant_may_outlast_its_ttl_by_two_steps_of_the_stores_clock() {
+    assert_eq!(LoggingStore::default().backend().capabilities().expiry_slack, ms(2000));
 }

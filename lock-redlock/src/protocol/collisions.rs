@@ -83,4 +83,16 @@ mod tests {
             assert_eq!(expected.map(|_| backoff.advance().as_millis()), expected);
         }
     }
+
+    #[test]
+    fn the_longest_delay_of_a_waiter_doubles_with_each_missed_release_up_to_32_round_trips() {
+        let collisions = Collisions::default();
+        collisions.record_round_trip(Duration::from_millis(10));
+        let waiter = OwnerId::random();
+        let fraction = fastrand::Rng::with_seed(1).f64();
+        for longest in [0, 20, 40, 80, 160, 320, 320].map(Duration::from_millis) {
+            fastrand::seed(1);
+            assert_eq!(collisions.delay_after_release(waiter), longest.mul_f64(fraction));
+        }
+    }
 }

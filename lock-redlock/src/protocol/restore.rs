@@ -178,3 +178,26 @@ impl Restore {
         None
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_gates_without_a_restore_are_dropped_before_the_map_grows() {
+        let restores = Restores::new(Arc::default());
+        let start = || {
+            let (is_open, restore) = watch::channel(false);
+            restores.start(OwnerId::random(), RestoreGate { is_open });
+            restore
+        };
+        let mut running = vec![start(), start()];
+        while running.len() < lock(&restores.open_gates).capacity() {
+            running.push(start());
+        }
+        running.truncate(1);
+        start();
+        assert_eq!(lock(&restores.open_gates).len(), 2);
+        assert!(running[0].has_changed().is_ok(), "the running restore was stopped");
+    }
+}

@@ -126,3 +126,9 @@ fn contention_reports_the_token_of_a_majority_and_when_a_majority_is_free() {
         assert_eq!(contention.retry_after, seconds.map(Duration::from_secs), "{responses:?}");
     }
 }
+
+#[test]
+fn another_token_helps_only_if_a_majority_is_free() {
+    assert!(tally(&[below(TOKEN), yes(20), held(1, 5)]).needs_another_token());
+    assert!(!tally(&[below(TOKEN), failed(), held(1, 5)]).needs_another_token());
+}
