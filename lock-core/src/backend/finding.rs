@@ -144,3 +144,26 @@ impl fmt::Display for Level {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_refusal_fails_the_connection_with_its_error_and_advice() {
+        let note = Finding::note("role", "a primary", "a failover loses locks");
+        assert_eq!((note.level, note.consequence.as_str()), (Level::Note, "a failover loses locks"));
+        let warning = Finding::warning("eviction", "allowed", "locks vanish", "forbid it");
+        assert_eq!((warning.level, warning.remedy.as_str()), (Level::Warning, "forbid it"));
+        assert!(note.into_error().is_none() && warning.into_error().is_none());
+
+        let refused = |remedy| Finding::refused("role", Error::new(ErrorKind::Unavailable, "a replica"), remedy);
+        for (finding, message) in [
+            (refused(""), "a replica"),
+            (refused("use a primary").with_consequence("no grants"), "a replica: no grants; use a primary"),
+        ] {
+            let error = finding.into_error().unwrap();
+            assert_eq!((error.kind(), error.to_string().as_str()), (ErrorKind::Unavailable, message));
+        }
+    }
+}

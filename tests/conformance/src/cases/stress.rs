@@ -63,7 +63,7 @@ async fn run_tasks(t: &Trial, seed: Seed, tasks: usize, claims: Claims) {
         rounds: Some(ROUNDS),
         hold: Duration::from_millis(3),
         ttl: t.steady_ttl(),
-        expects_availability: t.version() >= 9,
+        slow_call: if t.version() >= 9 { t.slow_call() } else { Duration::ZERO },
         ..base_workload(t, seed, &names)
     };
     let prober = t.start_prober(&names);
@@ -302,7 +302,8 @@ fn base_workload(t: &Trial, seed: Seed, names: &[LockName]) -> StressWorkload {
         hold: Duration::ZERO,
         wait: t.wait_limit() * 4,
         has_readers: false,
-        expects_availability: false,
+        // A process that is paused can fail any call.
+        slow_call: Duration::ZERO,
     }
 }
 

@@ -8,15 +8,13 @@ use tokio::time::{Instant, timeout};
 
 use crate::suite::control::Control;
 use crate::suite::failure::{AttemptFailure, Evidence, Failure, Outcome};
+use crate::suite::slowness::require_evidence;
 use crate::suite::time_scale::TimeScale;
 use crate::trial::Settings;
 use crate::{Case, Need, Suite, Trial};
 
 /// The maximum number of attempts at a case on a machine that is too slow. Each retry doubles the TTLs and timeouts.
 const MAX_ATTEMPTS: usize = 4;
-
-/// The machine counts as slow if the shortest lease does not last for this many cycles of the control lock.
-const CYCLES_PER_LEASE: u32 = 6;
 
 impl Suite {
     /// Runs a case. Before each retry, calls `on_retry` with the failure of the previous attempt.
@@ -83,10 +81,13 @@ impl Suite {
             let service = if self.paused_time { (self.start)().map(Arc::new) } else { self.service() };
             let service = service.map_err(|reason| Failure::new(Evidence::Panic, reason))?;
             let Self { paused_time, version, is_strict, .. } = *self;
-            Trial::new(service, Settings { time_scale, paused_time, version, is_strict })
+            let has_faults = case.needs.iter().any(|need| matches!(need, Need::Link | Need::StoreLink | Need::Restart));
+            Trial::new(service, Settings { time_scale, paused_time, version, is_strict, has_faults })
         };
         let needs_evidence = self.version >= 9 && !self.is_strict;
-        let control = if needs_evidence && !self.paused_time { Some(self.control(&trial)) } else { None };
+        // After a restart, the control's grants would raise a token counter that the service has lost.
+        let has_control = needs_evidence && !self.paused_time && !case.needs.contains(&Need::Restart);
+        let control = if has_control { Some(self.control(&trial)) } else { None };
         let start = Instant::now();
         let limit = time_scale.case_timeout(trial.capabilities());
         let body = async {
@@ -110,7 +111,12 @@ impl Suite {
         if let Err(failed @ AttemptFailure { is_retryable: true, .. }) = &mut result
             && needs_evidence
         {
-            runtime.block_on(weigh_evidence(failed, &trial, control.as_deref(), start));
+            if self.paused_time {
+                failed.is_retryable = false;
+                failed.failure.message += " (not retried, since time is paused)";
+            } else {
+                runtime.block_on(require_evidence(failed, &trial, control.as_deref(), start));
+            }
         }
         runtime.block_on(trial.end());
         runtime.shutdown_background();
@@ -142,21 +148,4 @@ impl Suite {
 
 fn is_wrong_result(result: &Result<(), AttemptFailure>) -> bool {
     result.as_ref().is_err_and(|failed| !failed.is_retryable && failed.failure.evidence != Evidence::Silence)
-}
-
-/// Makes a retryable failure final unless the control lock was slow since `start`, and adds the evidence to its
-/// message. There is no control on paused time, which the machine's speed does not affect.
-async fn weigh_evidence(failed: &mut AttemptFailure, trial: &Trial, control: Option<&Control>, start: Instant) {
-    let Some(control) = control else {
-        failed.is_retryable = false;
-        failed.failure.message += " (not retried, since time is paused)";
-        return;
-    };
-    let slowest = control.slowest_since(start, trial.wait_limit()).await;
-    failed.is_retryable = slowest >= trial.ttl() / CYCLES_PER_LEASE;
-    failed.failure.message += &if failed.is_retryable {
-        format!(" (the machine or service is slow: a control lock took up to {slowest:.0?})")
-    } else {
-        format!(" (not retried, since a control lock took at most {slowest:.0?})")
-    };
 }

@@ -71,12 +71,22 @@ impl Drop for Control {
 }
 
 async fn run(service: &Service, ttl: Duration, cycles: &watch::Sender<Vec<Cycle>>, stopped: oneshot::Receiver<()>) {
-    let mut lock = ControlLock { backend: (service.open)(Duration::ZERO), name: random_name(), ttl, unreleased: None };
+    let mut lock = ControlLock::new(service, ttl);
     tokio::select! {
         () = lock.measure(cycles) => {}
         _ = stopped => {}
     }
     let _ = timeout(CLOSE_TIMEOUT, lock.close()).await;
+}
+
+/// Returns how long a new client takes to connect, and to acquire and release a lock. Waits for at most `limit`.
+pub(super) async fn time_new_client(service: &Service, ttl: Duration, limit: Duration) -> Duration {
+    let mut lock = ControlLock::new(service, ttl);
+    let start = Instant::now();
+    let _ = timeout(limit, lock.acquire_and_release()).await;
+    let took = start.elapsed();
+    let _ = timeout(CLOSE_TIMEOUT, lock.close()).await;
+    took
 }
 
 struct ControlLock {
@@ -88,8 +98,12 @@ struct ControlLock {
 }
 
 impl ControlLock {
+    fn new(service: &Service, ttl: Duration) -> Self {
+        Self { backend: (service.open)(Duration::ZERO), name: random_name(), ttl, unreleased: None }
+    }
+
     async fn measure(&mut self, cycles: &watch::Sender<Vec<Cycle>>) {
-        // The first cycle connects, which can take long on an idle machine too.
+        // The first cycle also connects, and may create a schema.
         self.acquire_and_release().await;
         loop {
             let due = Instant::now() + INTERVAL;

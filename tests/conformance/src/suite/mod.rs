@@ -16,6 +16,7 @@ pub(crate) mod run;
 pub(crate) mod seed;
 pub(crate) mod service;
 mod slots;
+mod slowness;
 mod summary;
 #[cfg(test)]
 mod tests;

@@ -125,11 +125,34 @@ fn from_version_9_on_nothing_is_retried_on_paused_time() {
 
 #[test]
 fn from_version_9_on_a_fast_control_lock_rules_out_a_retry() {
-    // At this scale, the control lock would have to take 50 s.
+    // At this scale, the control lock would have to take 100 s.
     let suite = memory().with_version(9).with_time_scale(1000.0);
     let always_slow = case(&[], |_| Box::pin(async { too_slow("a fixed pause") }));
     let error = message(suite.run_case(&always_slow, |retry| panic!("{retry}")));
-    assert!(error.contains("a fixed pause (not retried, since a control lock took at most"), "{error}");
+    assert!(
+        error.contains("a fixed pause (not retried, since the machine is not slow: the control lock took"),
+        "{error}"
+    );
+}
+
+#[test]
+fn no_control_lock_runs_beside_a_restart_and_a_slow_restart_allows_a_retry() {
+    let store = MemoryBackend::new();
+    // At the scale of this test, a restart is slow from 200 ms on.
+    let service = Service::new(move || store.clone()).with_restart(|| tokio::time::sleep(Duration::from_millis(200)));
+    let restarts = case(&[Need::Restart], |t| {
+        Box::pin(async {
+            t.restart_service().await;
+            let token = t.contender().acquires().await.token;
+            if t.ttl() < Duration::from_millis(100) {
+                too_slow(format_args!("got token {token}"));
+            }
+        })
+    });
+    let mut retries = Vec::new();
+    let suite = Suite::new("memory", service).with_version(9).with_time_scale(0.2);
+    assert!(matches!(suite.run_case(&restarts, |retry| retries.push(retry.message)), Outcome::Passed));
+    assert!(retries[0].contains("got token 1 (the machine or service is slow: the restart took"), "{retries:?}");
 }
 
 #[test]

@@ -2,8 +2,10 @@
 //! [`Need`](crate::Need).
 use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::time::Duration;
 
 use lock_core::LockClient;
+use lock_core::internal::lock;
 
 use crate::suite::failure::AttemptFailure;
 use crate::suite::network::Link;
@@ -37,8 +39,15 @@ impl Trial {
     /// Crashes the service, restarts it, and waits for the end of any lock delay.
     pub(crate) async fn restart_service(&self) {
         self.monitor.allow_losses();
+        let start = self.clock().now();
         (self.service().restart.as_ref().expect(UNDECLARED_HOOK))(()).await;
+        *lock(&self.restart_duration) = Some(self.clock().now().since(start));
         self.outlast_lock_delay().await;
+    }
+
+    /// Returns how long the last restart took, if there was one.
+    pub(crate) fn restart_duration(&self) -> Option<Duration> {
+        *lock(&self.restart_duration)
     }
 
     /// Returns a backend instance that reaches the service over a dedicated link, and that link. The caller has to

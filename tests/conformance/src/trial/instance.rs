@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use lock_core::ErrorKind::Unsupported;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Clock, Extension, FencingToken, Finding, Holder, LockName, Page, Release,
     ResolvedOptions, Result, Timeouts, Watching, async_trait,
@@ -116,11 +117,11 @@ impl Backend for Instance {
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
-        self.monitor.other("inspect", self.with_skew(self.backend.inspect(name))).await
+        self.monitor.other("inspect", &[], self.with_skew(self.backend.inspect(name))).await
     }
 
     async fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
-        self.monitor.other("holders", self.with_skew(self.backend.holders(name))).await
+        self.monitor.other("holders", &[], self.with_skew(self.backend.holders(name))).await
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
@@ -133,11 +134,13 @@ impl Backend for Instance {
 
     async fn force_release(&self, name: &LockName, only: Option<FencingToken>) -> Result<Release> {
         self.monitor.allow_losses();
-        self.monitor.other("force_release", self.with_skew(self.backend.force_release(name, only))).await
+        self.monitor
+            .other("force_release", &[Unsupported], self.with_skew(self.backend.force_release(name, only)))
+            .await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        self.monitor.other("list", self.with_skew(self.backend.list(prefix, after))).await
+        self.monitor.other("list", &[Unsupported], self.with_skew(self.backend.list(prefix, after))).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {

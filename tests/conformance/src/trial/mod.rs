@@ -30,7 +30,7 @@ use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::suite::failure::{AttemptFailure, Evidence, fail, too_slow};
+use crate::suite::failure::{AttemptFailure, Evidence, fail, fail_with_error, too_slow};
 use crate::suite::time_scale::lock_delay;
 use crate::trial::call_log::CallLog;
 use crate::trial::cleanup::{Cleanup, force_release_all};
@@ -52,6 +52,7 @@ pub(crate) struct Trial {
     paused_time: bool,
     version: u32,
     is_strict: bool,
+    has_faults: bool,
     capabilities: Capabilities,
     time_scale: TimeScale,
     name: LockName,
@@ -64,24 +65,27 @@ pub(crate) struct Trial {
     monitor: Arc<Monitor>,
     /// The first report of the monitor of this process, or of a child process.
     violation: Arc<OnceLock<String>>,
+    restart_duration: Arc<Mutex<Option<Duration>>>,
     /// For each lock, the latest time until which a contender's grant is guaranteed.
     deadlines: Arc<Mutex<BTreeMap<LockName, BootTime>>>,
 }
 
-/// What the suite's configuration decides for an attempt.
+/// What the suite's configuration and the case's needs decide for an attempt.
 #[derive(Clone, Copy)]
 pub(crate) struct Settings {
     pub(crate) time_scale: TimeScale,
     pub(crate) paused_time: bool,
     pub(crate) version: u32,
     pub(crate) is_strict: bool,
+    /// Whether the case injects network faults or restarts the service.
+    pub(crate) has_faults: bool,
 }
 
 impl Trial {
     /// Starts an attempt. This must be called within the case's runtime, because the attempt uses that runtime's clock
     /// if time is paused.
     pub(crate) fn new(service: Arc<Service>, settings: Settings) -> Self {
-        let Settings { time_scale, paused_time, version, is_strict } = settings;
+        let Settings { time_scale, paused_time, version, is_strict, has_faults } = settings;
         let clock = if paused_time { Clock::tokio() } else { Clock::system() };
         let capabilities = (service.open)(Duration::ZERO).capabilities();
         let call_log = CallLog::new(&clock);
@@ -94,6 +98,7 @@ impl Trial {
             paused_time,
             version,
             is_strict,
+            has_faults,
             capabilities,
             time_scale,
             name,
@@ -105,6 +110,7 @@ impl Trial {
             cleanup: Arc::default(),
             monitor,
             violation,
+            restart_duration: Arc::default(),
             deadlines: Arc::default(),
         }
     }
@@ -265,6 +271,8 @@ impl Trial {
     }
 
     /// Retries `call` while it returns `Unavailable`. After an outage, the first calls may use a broken connection.
+    ///
+    /// From version 9 on, a case without faults makes only one call.
     #[track_caller]
     pub(crate) fn retry_while_unavailable<T: fmt::Debug, F>(
         &self,
@@ -274,6 +282,7 @@ impl Trial {
         F: Future<Output = Result<T>>,
     {
         let backoff = self.ttl() / 10;
+        let may_retry = self.has_faults || self.version < 9;
         let deadline = self.clock.now() + self.wait_limit();
         let at = Location::caller();
         let clock = self.clock.clone();
@@ -281,6 +290,11 @@ impl Trial {
             loop {
                 match call().await {
                     Ok(response) => return response,
+                    Err(error) if !may_retry => fail_with_error(
+                        error.kind(),
+                        at,
+                        format!("expected success, got error {:?}: {error}", error.kind()),
+                    ),
                     Err(error) if error.kind() == ErrorKind::Unavailable && clock.now() < deadline => {
                         sleep(backoff).await;
                     }

@@ -12,6 +12,10 @@ use lock_core::{Attempt, BootTime, Claim, Clock, ErrorKind, Extension, LockName,
 
 use crate::trial::timing::{EARLIEST_RETRY, valid_until};
 
+/// The errors that a case can provoke from a correct backend with an unusual claim.
+const REJECTIONS: &[ErrorKind] =
+    &[ErrorKind::Unsupported, ErrorKind::InvalidName, ErrorKind::InvalidConfig, ErrorKind::TokenRegression];
+
 /// Observes the calls of one process's backend instances, and reports:
 ///
 /// - a grant that ends before its deadline;
@@ -55,7 +59,7 @@ impl Monitor {
     pub(crate) async fn acquire(&self, claim: &Claim, call: impl Future<Output = Result<Attempt>>) -> Result<Attempt> {
         self.open(claim);
         let sent = self.clock.now();
-        let attempt = self.other("try_acquire", call).await?;
+        let attempt = self.other("try_acquire", REJECTIONS, call).await?;
         if let Attempt::Granted(grant) = &attempt {
             self.record_grant(claim, valid_until(sent, grant.ttl));
         }
@@ -69,7 +73,7 @@ impl Monitor {
     ) -> Result<Extension> {
         let deadline = self.deadline(claim);
         let sent = self.clock.now();
-        let extension = self.other("extend", call).await?;
+        let extension = self.other("extend", allowed_errors(deadline), call).await?;
         match &extension {
             Extension::Extended { ttl, .. } => self.record_grant(claim, valid_until(sent, *ttl)),
             // The claim has no deadline any longer if a release was sent meanwhile, which may have arrived first.
@@ -84,7 +88,7 @@ impl Monitor {
     pub(crate) async fn release(&self, claim: &Claim, call: impl Future<Output = Result<Release>>) -> Result<Release> {
         let deadline = self.close(claim);
         let sent = self.clock.now();
-        let release = self.other("release", call).await?;
+        let release = self.other("release", allowed_errors(deadline), call).await?;
         // The second copy of a resent request finds no grant. A backend need not find out what a claim in doubt held.
         let may_have_resent = self.clock.now().since(sent) >= EARLIEST_RETRY;
         if release == Release::NotHeld && !may_have_resent && !claim.unsure {
@@ -93,11 +97,17 @@ impl Monitor {
         Ok(release)
     }
 
-    /// Makes a call, and checks only the kind of its error.
-    pub(crate) async fn other<T>(&self, operation: &str, call: impl Future<Output = Result<T>>) -> Result<T> {
+    /// Makes a call, and checks only the kind of its error. Any call may return `Unavailable`.
+    pub(crate) async fn other<T>(
+        &self,
+        operation: &str,
+        allowed: &[ErrorKind],
+        call: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
         let result = call.await;
         if let Err(error) = &result
-            && !self.can_be_provoked(error.kind())
+            && !allowed.contains(&error.kind())
+            && !self.is_always_allowed(error.kind())
         {
             let kind = error.kind();
             (self.report)(format!("expected a result or Unavailable from {operation}, got error {kind:?}: {error}"));
@@ -105,14 +115,10 @@ impl Monitor {
         result
     }
 
-    /// Returns whether a case can cause an error of this kind in a correct backend.
-    fn can_be_provoked(&self, kind: ErrorKind) -> bool {
+    fn is_always_allowed(&self, kind: ErrorKind) -> bool {
         match kind {
-            ErrorKind::Unavailable
-            | ErrorKind::Unsupported
-            | ErrorKind::InvalidName
-            | ErrorKind::InvalidConfig
-            | ErrorKind::TokenRegression => true,
+            ErrorKind::Unavailable => true,
+            // A case may have closed the backend.
             ErrorKind::Closed => lock(&self.state).may_lose_grants,
             _ => false,
         }
@@ -162,6 +168,11 @@ impl Monitor {
             ));
         }
     }
+}
+
+/// A claim that has been granted is valid, so its later calls have no reason to be rejected.
+fn allowed_errors(deadline: Option<BootTime>) -> &'static [ErrorKind] {
+    if deadline.is_some() { &[] } else { REJECTIONS }
 }
 
 fn remaining(deadline: Option<BootTime>, now: BootTime) -> Duration {

@@ -6,6 +6,7 @@ use lock_core::{BootTime, LockName};
 
 use crate::suite::time_scale::SHORT_TTL;
 use crate::trial::cleanup::MANY;
+use crate::trial::client_checks::SLOW_RESPONSE;
 use crate::{TimeScale, Trial};
 
 /// Backends are assumed not to resend a request sooner than this.
@@ -51,6 +52,11 @@ impl Trial {
     /// enough for the control lock to notice a stall that outlasts it.
     pub(crate) fn short_wait(&self, wait: Duration) -> Duration {
         if self.version < 9 { wait } else { wait.max(self.time_scale.limit(SHORT_TTL)) }
+    }
+
+    /// Returns how long a call on a healthy network has to take before a slow machine can explain its failure.
+    pub(crate) fn slow_call(&self) -> Duration {
+        if self.paused_time { Duration::MAX } else { SLOW_RESPONSE.min(self.ttl()) }
     }
 
     pub(crate) fn time_scale(&self) -> TimeScale {

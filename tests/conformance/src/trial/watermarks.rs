@@ -15,7 +15,7 @@ impl Trial {
         self.cleanup.add_watermark(name);
     }
 
-    /// Raises a watermark and returns its value. It retries until the service responds.
+    /// Raises a watermark and returns its value.
     #[track_caller]
     pub(crate) fn raises_watermark<'a>(
         &'a self,

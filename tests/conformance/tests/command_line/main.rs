@@ -34,7 +34,7 @@ fn tests() -> Vec<Trial> {
         ("released_skips_stay_valid_in_version_8", released_skips_stay_valid_in_version_8),
         ("a_seed_repeats_a_stress_case_on_paused_time", a_seed_repeats_a_stress_case_on_paused_time),
         ("a_retry_is_printed_and_reported", a_retry_is_printed_and_reported),
-        ("a_slow_control_lock_allows_a_retry", a_slow_control_lock_allows_a_retry),
+        ("a_slow_service_allows_a_retry", a_slow_service_allows_a_retry),
         ("strict_mode_fails_instead_of_retrying", strict_mode_fails_instead_of_retrying),
         ("the_junit_report_has_every_outcome", the_junit_report_has_every_outcome),
         ("skips_are_grouped_by_reason", skips_are_grouped_by_reason),
@@ -217,10 +217,14 @@ fn a_retry_is_printed_and_reported() {
     assert_eq!(reported_case(&report, INSPECTS)["attempts"], 1);
 }
 
-fn a_slow_control_lock_allows_a_retry() {
-    let output = run("slow and unavailable once", &["--exact", INSPECTS, "--suite", "9"]);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && stderr.contains("is slow: a control lock took up to"), "{output:?}");
+fn a_slow_service_allows_a_retry() {
+    // On a busy machine, the control lock can be slow in the second suite too.
+    for (suite, evidence) in
+        [("slow and unavailable once", "is slow: the control lock took"), ("connects slowly", "is slow: ")]
+    {
+        let output = run(suite, &["--exact", INSPECTS, "--suite", "9"]);
+        assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains(evidence), "{output:?}");
+    }
 }
 
 fn strict_mode_fails_instead_of_retrying() {

@@ -18,6 +18,7 @@ pub(crate) fn run(name: &str) -> ExitCode {
         "memory and unordered" => Suite::run_together([memory(), unordered()]),
         "unavailable once" => unavailable(1).run(),
         "slow and unavailable once" => slow_and_unavailable_once().run(),
+        "connects slowly" => connects_slowly().run(),
         "always unavailable" => unavailable(usize::MAX).run(),
         "unordered with released skips" => {
             let skips = skips_of_unordered().into_iter().filter(|case| !case.contains("an_idle_watch"));
@@ -53,9 +54,19 @@ fn unavailable(failures: usize) -> Suite {
 fn slow_and_unavailable_once() -> Suite {
     let mut backend = Unordered::new(MemoryBackend::new());
     backend.failures = Arc::new(Mutex::new(1));
-    // A sixth of the shortest TTL.
-    backend.latency = Duration::from_millis(50);
+    // A third of the shortest TTL.
+    backend.latency = Duration::from_millis(100);
     Suite::new("slow", move || backend.clone())
+}
+
+fn connects_slowly() -> Suite {
+    let store = MemoryBackend::new();
+    let failures = Arc::new(Mutex::new(1));
+    Suite::new("slow", move || {
+        // Half of the shortest TTL.
+        let connect_time = Arc::new(Mutex::new(Duration::from_millis(150)));
+        Unordered { failures: Arc::clone(&failures), connect_time, ..Unordered::new(store.clone()) }
+    })
 }
 
 fn printing() -> Suite {
@@ -82,11 +93,13 @@ struct Unordered {
     clock: Option<Clock>,
     /// How long each release takes.
     latency: Duration,
+    /// How much longer the first release takes.
+    connect_time: Arc<Mutex<Duration>>,
 }
 
 impl Unordered {
     fn new(store: MemoryBackend) -> Self {
-        Self { store, failures: Arc::default(), clock: None, latency: Duration::ZERO }
+        Self { store, failures: Arc::default(), clock: None, latency: Duration::ZERO, connect_time: Arc::default() }
     }
 }
 
@@ -110,7 +123,8 @@ impl Backend for Unordered {
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        tokio::time::sleep(self.latency).await;
+        let connect_time = std::mem::take(&mut *self.connect_time.lock().unwrap());
+        tokio::time::sleep(connect_time + self.latency).await;
         self.store.release(claim).await
     }
 

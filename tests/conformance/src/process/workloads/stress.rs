@@ -12,7 +12,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::Seed;
 use crate::history::What;
 use crate::history::recorder::{Acquisition, Recorder};
-use crate::trial::client_checks::{ResultChecks, SLOW_RESPONSE};
+use crate::suite::failure::bail;
+use crate::trial::client_checks::ResultChecks;
 
 /// Many tasks that contend for a few locks. The tasks hold locks briefly, cancel acquisitions, extend leases, let
 /// leases expire, and leak guards. They release early or late, either explicitly or by dropping the guard.
@@ -34,8 +35,8 @@ pub(crate) struct StressWorkload {
     pub(crate) wait: Duration,
     /// Whether the tasks also acquire as readers. If so, two out of three acquisitions are shared, on average.
     pub(crate) has_readers: bool,
-    /// Whether a call fails the case if it returns `Unavailable` too quickly for a timeout.
-    pub(crate) expects_availability: bool,
+    /// Only a call that takes this long may return `Unavailable`, or `NotHeld` for a lease that has not expired.
+    pub(crate) slow_call: Duration,
 }
 
 /// Some tasks have one special round, in which they let a lease expire or leak a guard. That round is chosen at random
@@ -157,10 +158,15 @@ impl StressTask {
         // If the task does not release explicitly, dropping the guard releases the lock.
         let releases_explicitly = self.rng.bool();
         if releases_explicitly {
+            let start = Instant::now();
+            let remaining = guard.remaining();
             match self.call(guard.release()).await {
                 Ok(Release::Released) => acquisition.record(What::Released),
+                Ok(Release::NotHeld) if start.elapsed() < remaining.min(self.workload.slow_call) => {
+                    bail!("the release of {guard:?} returned NotHeld, although its lease had {remaining:?} left")
+                }
                 Err(error) if error.kind() == ErrorKind::Unavailable => {}
-                // `NotHeld` is accepted for the same reason. Any other error fails the case.
+                // Accept `NotHeld` after an expiry or a resent request. Any other error fails the case.
                 result => {
                     result.succeeds();
                 }
@@ -172,8 +178,7 @@ impl StressTask {
         let start = Instant::now();
         let result = call.await;
         let is_unavailable = result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
-        let is_quick = start.elapsed() < SLOW_RESPONSE.min(self.workload.short_ttl);
-        if is_unavailable && is_quick && self.workload.expects_availability {
+        if is_unavailable && start.elapsed() < self.workload.slow_call {
             return Ok(result.succeeds());
         }
         result

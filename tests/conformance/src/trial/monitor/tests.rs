@@ -126,9 +126,20 @@ async fn a_force_release_excuses_losses_but_not_errors() {
     tokio::join!(fixture.monitor.release(&claim, after(TICK, Release::NotHeld)), force_release).0.unwrap();
     fixture.holder().await;
     fixture.holder().await;
-    let fails = |kind| fixture.monitor.other("list", async move { Err::<(), _>(Error::new(kind, "no")) });
+    let fails = |kind| fixture.monitor.other("list", &[], async move { Err::<(), _>(Error::new(kind, "no")) });
     fails(ErrorKind::Unavailable).await.unwrap_err();
     assert!(!fixture.has_reported(""));
     fails(ErrorKind::Denied).await.unwrap_err();
     assert!(fixture.has_reported("from list, got error Denied: no"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_claim_without_a_grant_may_be_rejected() {
+    let fixture = Fixture::new();
+    let rejection = || async { Err(Error::new(ErrorKind::InvalidConfig, "no")) };
+    let unknown = Claim::new(LockName::new("a").unwrap(), TTL);
+    fixture.monitor.extend(&unknown, rejection()).await.unwrap_err();
+    assert!(!fixture.has_reported(""));
+    fixture.monitor.extend(&fixture.holder().await, rejection()).await.unwrap_err();
+    assert!(fixture.has_reported("from extend, got error InvalidConfig"));
 }

@@ -15,6 +15,8 @@ mutants! {
     ReportsAConflictAsLost: "stress::the_history_of_a_crowd_is_sound",
     ReportsAConflictAsNotHeld: "stress::the_history_of_a_crowd_is_sound",
     ReportsAConflictAsUnavailable: "stress::the_history_of_a_crowd_is_sound",
+    RejectsAnExtensionAfterAConflict: "stress::the_history_of_a_crowd_is_sound",
+    FailsEverySecondRaise: "watermarks::all_watermarks_are_listed",
     CannotReadABusyLock: "stress::the_history_of_a_crowd_is_sound",
     ReportsAnOutageAsDenied: "10_honest_errors::a_listing_without_an_answer_is_not_empty",
 }
@@ -82,7 +84,12 @@ impl Flaw for ReportsAConflictAsNotHeld {
     async fn release(&self, remote: &Remote, claim: &Claim) -> Result<Release> {
         let has_conflict = self.0.has_conflict(&claim.name).await;
         let release = remote.release(claim).await?;
-        Ok(if has_conflict { Release::NotHeld } else { release })
+        if has_conflict {
+            // After this backoff, the result looks like that of a resent request.
+            sleep(Duration::from_millis(100)).await;
+            return Ok(Release::NotHeld);
+        }
+        Ok(release)
     }
 }
 
@@ -97,6 +104,40 @@ impl Flaw for ReportsAConflictAsUnavailable {
             return Err(Error::new(ErrorKind::Unavailable, "conflict").without_effect());
         }
         self.0.try_acquire(remote, claim).await
+    }
+}
+
+#[derive(Clone, Default)]
+struct RejectsAnExtensionAfterAConflict(Versions);
+
+#[async_trait]
+impl Flaw for RejectsAnExtensionAfterAConflict {
+    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
+        self.0.try_acquire(remote, claim).await
+    }
+
+    async fn extend(&self, remote: &Remote, claim: &Claim) -> Result<Extension> {
+        if self.0.has_conflict(&claim.name).await {
+            return Err(Error::new(ErrorKind::InvalidConfig, "conflict"));
+        }
+        remote.extend(claim).await
+    }
+}
+
+#[derive(Clone, Default)]
+struct FailsEverySecondRaise {
+    has_failed: SharedState<bool>,
+}
+
+#[async_trait]
+impl Flaw for FailsEverySecondRaise {
+    async fn raise_watermark(&self, remote: &Remote, name: &LockName, to: u64) -> Result<u64> {
+        let has_failed = replace(&mut *self.has_failed.lock(), true);
+        if !has_failed {
+            return Err(Error::new(ErrorKind::Unavailable, "conflict"));
+        }
+        *self.has_failed.lock() = false;
+        remote.raise_watermark(name, to).await
     }
 }
 
