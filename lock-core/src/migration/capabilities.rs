@@ -46,3 +46,54 @@ pub(super) fn weaker(old: &Capabilities, new: &Capabilities) -> Capabilities {
 fn common<T: PartialEq>(old: T, new: T, weakest: T) -> T {
     if old == new { old } else { weakest }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Scope;
+
+    type Flag = fn(&mut Capabilities) -> &mut bool;
+
+    /// Returns the combined flag if no service, only the old one, only the new one, and both have it.
+    fn combinations(flag: Flag) -> [bool; 4] {
+        let service = |value| {
+            let mut capabilities = Capabilities::new(Scope::Network, "");
+            *flag(&mut capabilities) = value;
+            capabilities
+        };
+        let cases = [(false, false), (true, false), (false, true), (true, true)];
+        cases.map(|(old, new)| *flag(&mut weaker(&service(old), &service(new))))
+    }
+
+    #[test]
+    fn a_guarantee_needs_both_services() {
+        let guarantees: [Flag; 7] = [
+            |it| &mut it.is_failover_safe,
+            |it| &mut it.is_clock_jump_safe,
+            |it| &mut it.can_list,
+            |it| &mut it.can_force_release,
+            |it| &mut it.can_share,
+            |it| &mut it.has_watermarks,
+            |it| &mut it.has_lock_delay,
+        ];
+        assert_eq!(guarantees.map(combinations), [[false, false, false, true]; 7]);
+    }
+
+    #[test]
+    fn a_limitation_of_either_service_applies() {
+        let limitations: [Flag; 3] =
+            [|it| &mut it.allows_eviction, |it| &mut it.extension_may_block, |it| &mut it.is_sharded];
+        assert_eq!(limitations.map(combinations), [[false, true, true, true]; 3]);
+    }
+
+    #[test]
+    fn fencing_is_guaranteed_only_if_one_service_keeps_the_record_across_a_restart() {
+        let service =
+            |restart| Capabilities { restart, fencing: Fencing::Quorum, ..Capabilities::new(Scope::Host, "") };
+        for (restart, fencing) in [(Restart::Tokens, Fencing::BestEffort), (Restart::TokensNoHolders, Fencing::Quorum)]
+        {
+            assert_eq!(weaker(&service(Restart::Nothing), &service(restart)).fencing, fencing);
+            assert_eq!(weaker(&service(restart), &service(Restart::Nothing)).fencing, fencing);
+        }
+    }
+}

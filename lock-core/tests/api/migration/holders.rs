@@ -1,10 +1,11 @@
 //! Inspecting, listing and force-releasing agree with what an acquire finds.
 use std::time::Duration;
 
+use lock_core::unstable::migration::Migration;
 use lock_core::{Backend, FencingToken, Leader, LockGuard, Op, Release};
 use tokio::time::{sleep, timeout};
 
-use super::services::{COPY_WATERMARKS, SECOND, Services, Side, name, token};
+use super::services::{COPY_WATERMARKS, MARGIN, RECORD, SECOND, Services, Side, name, token, waiter};
 
 /// Performs the switches with these numbers, and returns the last offset. Even numbers switch forward, odd ones back.
 async fn switch(services: &Services, switches: std::ops::Range<u32>) -> u64 {
@@ -118,4 +119,65 @@ async fn an_observer_sees_one_change_when_the_second_release_is_slow() {
     assert!(timeout(SECOND / 2, leaders.next()).await.is_err());
     services.new.force_release(&name("a"), None).await.unwrap();
     assert!(matches!(timeout(Duration::from_millis(200), leaders.next()).await, Ok(Some(Leader::Nobody))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_rollback_an_offset_near_that_of_the_old_service_releases_no_holder_on_the_new_one() {
+    for (old_offset, expected) in [(MARGIN / 2 - 1, Release::Released), (MARGIN / 2, Release::NotHeld)] {
+        let services = Services::new().await;
+        let both = Migration::builder(services.builders(), "memory", old_offset).unwrap().build();
+        services.old.raise_watermark(&name(&format!("lockctl/migration/memory/{old_offset}")), 20_005).await.unwrap();
+        let holder = services.new_only(MARGIN).lock("a").await.unwrap();
+        assert_eq!(both.lock("a").force_release(Some(holder.token())).await.unwrap(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_holder_that_may_lack_the_configuration_is_shown_as_being_on_one_service() {
+    let claim = |label: String| {
+        let mut claim = waiter();
+        claim.about.label = Some(label);
+        claim
+    };
+    let [x, y] = ["x", "y"].map(|label| claim(label.to_owned()));
+    let [marked_x, marked_y] = ["x", "y"].map(|label| claim(format!("[{RECORD}] {label}")));
+    // The holders on the old and on the new service, before a switch.
+    for (old, new, expected) in [
+        (&x, Some(&x), vec![("x", None)]),
+        (&x, None, vec![("x", Some("old service"))]),
+        (&x, Some(&y), vec![("x", Some("old service")), ("y", Some("new service"))]),
+        (&marked_x, None, vec![("x", None)]),
+        (&marked_x, Some(&marked_y), vec![("x", None)]),
+    ] {
+        let services = Services::new().await;
+        services.old.try_acquire(old).await.unwrap();
+        if let Some(new) = new {
+            services.new.try_acquire(new).await.unwrap();
+        }
+        let holders = services.both().lock("a").holders().await.unwrap();
+        let shown = holders.iter().map(|holder| (holder.label.as_deref().unwrap(), holder.only_on));
+        assert_eq!(Vec::from_iter(shown), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_token_of_a_holder_on_the_inactive_service_is_shown_only_if_its_offset_is_known() {
+    for (switches, inactive, is_known) in [(0, Side::New, false), (1, Side::Old, true), (3, Side::Old, false)] {
+        let services = Services::new().await;
+        switch(&services, 0..switches).await;
+        let holder = services.side(inactive).hold_elsewhere("a").await;
+        assert_eq!(assert_shown(&services, &holder).await, is_known.then(|| holder.token()), "{switches}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_observer_distinguishes_holders_that_show_no_token() {
+    let services = Services::new().await;
+    let mut leaders = services.both().lock("a").observe();
+    for _ in 0..2 {
+        let holder = services.new.hold_elsewhere("a").await;
+        let Ok(Some(Leader::Is(seen))) = timeout(SECOND, leaders.next()).await else { panic!("expected a leader") };
+        assert_eq!((seen.owner, seen.token), (holder.owner().to_string(), None));
+        holder.finish().await.unwrap();
+    }
 }

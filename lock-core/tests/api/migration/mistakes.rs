@@ -1,4 +1,6 @@
 //! Forgotten clients, rehearsals and wrong configurations.
+use std::time::Duration;
+
 use lock_core::unstable::migration::{Migration, Phase, check_history};
 use lock_core::unstable::quick_preflight;
 use lock_core::{Backend, Claim, ErrorKind, Finding, Level, LockClient, Op};
@@ -169,5 +171,20 @@ async fn a_timeout_names_the_unresponsive_service() {
             let error = call(services.both()).await.unwrap_err().to_string();
             assert!(error.contains(&format!("no response from the {role} service")), "{error}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queue_that_may_not_be_read_is_noted_and_any_other_failure_ends_the_search() {
+    for (kind, is_noted) in [(ErrorKind::Unsupported, true), (ErrorKind::Denied, true), (ErrorKind::Unexpected, false)]
+    {
+        let services = Services::new().await;
+        let _holder = services.both().lock("a").await.unwrap();
+        // The holders are read first, and then the queue.
+        services.old.delay_next(Op::Inspect, Duration::ZERO);
+        services.old.fail_next(Op::Inspect, kind);
+        let found = services.operator().outsiders().await;
+        let outcome = found.map(|found| found.waiters_error.unwrap().kind()).map_err(|error| error.kind());
+        assert_eq!(outcome, if is_noted { Ok(kind) } else { Err(kind) });
     }
 }

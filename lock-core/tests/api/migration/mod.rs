@@ -3,6 +3,11 @@
 mod failures;
 mod holders;
 mod mistakes;
+mod preflight;
+mod records;
+mod requests;
 mod services;
+mod spy;
 mod switching;
 mod takeovers;
+mod watches;

@@ -1,12 +1,19 @@
 //! Two services in memory, and the clients of each step.
+use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::unstable::migration::{Migration, MigrationStatus};
-use lock_core::{Backend, Claim, Clock, FencingToken, LockClient, LockClientBuilder, LockName, TestLocks};
+use lock_core::{Attempt, Backend, Claim, Clock, FencingToken, LockClient, LockClientBuilder, LockName, TestLocks};
 use tokio::runtime::Handle;
 
 pub(crate) const TTL: Duration = Duration::from_secs(30);
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
+
+/// Every offset that a switch chooses is a multiple of this.
+pub(crate) const MARGIN: u64 = 1_000_000_000_000;
+
+/// The record of the migration. Its watermark is `10_000 * switches + offset / MARGIN`.
+pub(crate) const RECORD: &str = "lockctl/migration/memory/0";
 
 /// The old service's tokens start here, as those of Redis do.
 const OLD_TOKENS: u64 = 1_800_000_000_000_000;
@@ -81,6 +88,11 @@ impl Services {
         Migration::builder(self.builders(), "memory", 0).unwrap().build()
     }
 
+    /// Returns the backend of a migrating client.
+    pub(crate) fn backend(&self) -> Arc<dyn Backend> {
+        Migration::builder(self.builders(), "memory", 0).unwrap().into_backend()
+    }
+
     pub(crate) fn operator(&self) -> Migration {
         Migration::new(self.builders(), "memory", 0).unwrap()
     }
@@ -109,4 +121,22 @@ pub(crate) fn name(name: &str) -> LockName {
 /// Acquires and releases the lock `a`.
 pub(crate) async fn token(locks: &LockClient) -> FencingToken {
     locks.lock("a").run(async |lease| lease.token()).await.unwrap()
+}
+
+/// Returns a claim on the lock `a` that may queue.
+pub(crate) fn waiter() -> Claim {
+    let mut claim = Claim::new(name("a"), TTL);
+    claim.may_queue = true;
+    claim
+}
+
+/// Sends one acquire request, and updates the claim as a client does.
+pub(crate) async fn acquire(backend: &impl Backend, claim: &mut Claim) {
+    match backend.try_acquire(claim).await.unwrap() {
+        Attempt::Granted(grant) => {
+            claim.token = Some(grant.token);
+            claim.place = grant.place;
+        }
+        Attempt::Contended(contention) => claim.place = contention.place,
+    }
 }

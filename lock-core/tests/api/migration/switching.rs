@@ -130,10 +130,15 @@ async fn a_holder_that_migrates_to_another_service_is_reported_but_a_slow_acquir
     let services = Services::new().await;
     let mistaken = Services::new().await.with_old(&services);
     let _guard = mistaken.both().lock("a").await.unwrap();
-    services.new.delay_next(Op::TryAcquire, SECOND / 2);
+    let _forgotten = services.old.hold_elsewhere("b").await;
+    services.new.hang(Op::TryAcquire);
     let _slow = tokio::spawn(services.both().lock("slow").acquire());
     tokio::time::sleep(SECOND / 10).await;
-    assert_eq!(services.outsiders().await, ["Holds 0 a"]);
+    let (outsiders, ()) = tokio::join!(services.outsiders(), async {
+        tokio::time::sleep(SECOND / 2).await;
+        services.new.heal();
+    });
+    assert_eq!(outsiders, ["Holds 0 a", "Holds 0 b"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@ use lock_core::unstable::takeover_status;
 use lock_core::{Backend, LockClient};
 use tokio::time::sleep;
 
-use super::services::{BACK, COPY_WATERMARKS, SECOND, Services, Side, name};
+use super::services::{BACK, COPY_WATERMARKS, FORWARD, SECOND, Services, Side, name};
 use crate::takeover::{DELAY, assert_takes, read_mark};
 
 const MARK: &str = "@takeover:a";
@@ -105,4 +105,12 @@ async fn a_switch_does_not_reopen_a_mark_that_its_holder_is_closing() {
     };
     tokio::join!(services.switch(), close);
     assert_eq!(read_mark(&services.new, "a").await, 2310);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_switch_waits_only_for_a_mark_that_may_be_closing() {
+    for (old, new, seconds) in [(1310, 2310, 1), (1310, 1310, 0), (1310, 0, 0)] {
+        let operator = with_marks(old, new).await.operator();
+        assert_takes(seconds, operator.switch(FORWARD, COPY_WATERMARKS)).await;
+    }
 }
