@@ -36,6 +36,19 @@ fn sets_and_observers_work_without_a_runtime() {
 }
 
 #[test]
+fn finishing_a_permit_or_a_set_reports_a_loss() {
+    let client = LockClient::new(MemoryBackend::new());
+    let semaphore = client.semaphore("gpu", 1);
+    let permit = semaphore.acquire_blocking().unwrap();
+    semaphore.slot(0).force_release_blocking(None).unwrap();
+    assert_eq!(permit.finish_blocking().unwrap_err().kind(), ErrorKind::Lost);
+
+    let set = client.all([client.lock("a"), client.lock("b")]).acquire_blocking().unwrap();
+    client.lock("b").force_release_blocking(None).unwrap();
+    assert_eq!(set.finish_blocking().unwrap_err().kind(), ErrorKind::Lost);
+}
+
+#[test]
 fn periodic_jobs_work_without_a_runtime() {
     let period = Duration::from_secs(3600);
     // The clock starts on a period's boundary.

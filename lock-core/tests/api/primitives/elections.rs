@@ -71,6 +71,7 @@ async fn resigning_ends_a_term_a_wait_and_a_later_campaign() {
     let waiting = tokio::spawn(waiter.campaign(|_| pending::<()>()));
     settle().await;
     waiter.resign();
+    assert!(waiter.has_resigned() && !leader.has_resigned());
     assert_eq!(waiting.await.unwrap().unwrap(), None);
     leader.clone().resign();
     assert_eq!(leading.await.unwrap().unwrap(), None);
@@ -102,4 +103,10 @@ async fn campaigns_after_a_resignation_yield_to_other_tasks() {
         assert_eq!(election.campaign(async |_| ()).await.unwrap(), None);
     }
     assert!(other.is_finished());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_term_has_the_candidates_ttl() {
+    let election = TestLocks::new().client().election("leader").ttl(SECOND * 7);
+    assert_eq!(election.campaign(async |lease| lease.ttl()).await.unwrap(), Some(SECOND * 7));
 }

@@ -2,6 +2,7 @@
 
 mod blocking;
 mod elections;
+mod gates;
 mod observers;
 mod periodic;
 mod periodic_jobs;

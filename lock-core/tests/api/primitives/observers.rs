@@ -36,6 +36,8 @@ async fn changes_are_pushed_and_an_extension_is_no_change() {
     sleep(SECOND * 100 + SECOND / 2).await;
     assert!(items().is_empty());
     assert_eq!(locks.calls(Op::Inspect) - reads, 100);
+    // There was one watch for the vacancy, and there is one for this term.
+    assert_eq!(locks.calls(Op::WatchHolder), 2);
     drop(guard);
     settle().await;
     assert_eq!(items(), ["Nobody"]);

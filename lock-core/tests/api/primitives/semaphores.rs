@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{SECOND, settle};
 
 /// Acquires every permit of the semaphore `gpu` for other clients.
-async fn fill(locks: &TestLocks, permits: usize) -> Vec<Permit> {
+pub(super) async fn fill(locks: &TestLocks, permits: usize) -> Vec<Permit> {
     join_all((0..permits).map(|_| locks.hold_permit_elsewhere("gpu", permits))).await
 }
 
@@ -35,6 +35,7 @@ async fn invalid_numbers_and_names_are_refused_without_a_request() {
     assert_eq!(locks.calls(Op::TryAcquire), 0);
 
     let largest = locks.client().semaphore(&long[1..], Semaphore::MAX_PERMITS);
+    assert_eq!((largest.name(), largest.permits()), (&long[1..], 256));
     let permits = join_all((0..256).map(|_| largest.acquire())).await;
     assert_eq!(permits.iter().map(|permit| permit.as_ref().unwrap().slot()).max(), Some(255));
 }
@@ -387,4 +388,15 @@ async fn one_task_of_a_client_reads_the_gate_and_none_passes_an_equal_limit() {
     sleep(SECOND * 60).await;
     assert!(locks.calls(Op::Inspect) <= 62, "{}", locks.calls(Op::Inspect));
     assert_eq!(locks.client().list("gpu/gate").await.unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_notifications_a_free_slot_is_found_within_a_third_of_a_short_ttl() {
+    let locks = TestLocks::new();
+    locks.hang(Op::Watch);
+    let held = fill(&locks, 1).await;
+    let waiting = tokio::spawn(locks.client().semaphore("gpu", 1).ttl(Duration::from_millis(600)).acquire());
+    settle().await;
+    drop(held);
+    assert!(timeout(Duration::from_millis(205), waiting).await.unwrap().unwrap().unwrap().is_held());
 }

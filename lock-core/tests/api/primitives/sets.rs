@@ -125,3 +125,12 @@ async fn leases_that_expire_during_the_wait_are_acquired_again() {
     drop(blocker);
     assert!(waiting.await.unwrap().unwrap().is_held());
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_guards_of_a_set_are_sorted_and_can_be_released_separately() {
+    let client = TestLocks::new().client();
+    let mut guards = all(&client, &["b", "a"]).await.unwrap().into_guards();
+    guards.remove(0).finish().await.unwrap();
+    let held = client.list("").await.unwrap();
+    assert_eq!(Vec::from_iter(held.iter().map(|holder| holder.name.as_str())), ["b"]);
+}
