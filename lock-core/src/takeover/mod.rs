@@ -68,3 +68,18 @@ pub(crate) fn capabilities(delay: Duration, mut backend: Capabilities) -> Capabi
     backend.max_name_bytes = backend.max_name_bytes.saturating_sub(mark::PREFIX.len());
     backend
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Backend, MemoryBackend};
+
+    #[test]
+    fn the_longest_delay_is_the_one_that_the_error_states() {
+        let backend = MemoryBackend::new().capabilities();
+        let day = Duration::from_secs(86_400);
+        check(day, &backend).unwrap();
+        let error = check(day + Duration::from_millis(1), &backend).unwrap_err();
+        assert!(error.to_string().contains("expected 10ms to 24h"), "{error}");
+    }
+}

@@ -113,3 +113,29 @@ impl Successor<'_> {
         (self.listener)(name, remaining);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use tokio::runtime::Handle;
+
+    use super::*;
+    use crate::unstable::on_takeover;
+    use crate::{Backend, LockClient, TestLocks};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_is_reported_once_after_500_ms_or_a_quarter_of_a_short_delay() {
+        static REMAINING: Mutex<Vec<Duration>> = Mutex::new(Vec::new());
+        for seconds in [1, 10] {
+            let service = TestLocks::new();
+            service.raise_watermark(&"@takeover:a".parse().unwrap(), 1010).await.unwrap();
+            let builder = LockClient::builder(service.clone()).clock(service.clock().clone());
+            let builder = builder.on_runtime(Handle::current()).takeover_delay(Duration::from_secs(seconds)).unwrap();
+            let client = on_takeover(builder, |_, remaining| REMAINING.lock().unwrap().push(remaining)).build();
+            client.lock("a").run(async |_| ()).await.unwrap();
+        }
+        // Each wait includes the allowance for clock drift.
+        assert_eq!(*REMAINING.lock().unwrap(), [1002 - 250, 10_020 - 500].map(Duration::from_millis));
+    }
+}
