@@ -55,12 +55,13 @@ async fn a_failed_acquire_has_no_effect_only_if_the_claim_cannot_be_on_the_new_s
 
 #[tokio::test(start_paused = true)]
 async fn two_failures_are_retryable_or_have_an_effect_if_either_does() {
-    use ErrorKind::{Denied, Unavailable};
+    use ErrorKind::{Denied, Unavailable, Unexpected};
 
     for (old, new, kind, has_no_effect) in [
         (Denied, Denied, Denied, true),
         (Denied, Unavailable, Unavailable, false),
         (Unavailable, Denied, Unavailable, false),
+        (Unexpected, Denied, Denied, false),
     ] {
         let services = Services::new().await;
         services.old.fail_next(Op::Release, old);
@@ -104,12 +105,15 @@ async fn reading_a_watermark_writes_only_a_copy_that_is_behind() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rejection_counts_as_a_response_and_an_outage_does_not() {
-    let services = Services::new().await;
-    let backend = services.backend();
-    for (kind, unresponsive) in [(ErrorKind::Unavailable, Some("new service")), (ErrorKind::Denied, None)] {
-        services.new.fail_next(Op::ReadWatermark, kind);
+    let (backend, [_, new]) = migrate(["old:1", "new:1"].map(|address| Spy { address, ..Spy::default() }));
+    for (kind, unresponsive, addresses) in [
+        (ErrorKind::Unavailable, Some("new service"), vec!["new:1"]),
+        (ErrorKind::Denied, None, vec!["old:1", "new:1"]),
+    ] {
+        new.locks.fail_next(Op::ReadWatermark, kind);
         backend.raise_watermark(&name("job"), 0).await.unwrap_err();
         assert_eq!(backend.unresponsive_service(), unresponsive);
+        assert_eq!(backend.server_addresses(), addresses);
     }
 }
 

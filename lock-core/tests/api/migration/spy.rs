@@ -15,6 +15,7 @@ use crate::scripted::locked;
 #[derive(Debug, Default)]
 pub(crate) struct Spy {
     pub(crate) locks: TestLocks,
+    pub(crate) address: &'static str,
     pub(crate) findings: Vec<Finding>,
     pub(crate) has_sessions: bool,
     pub(crate) needs_connection: bool,
@@ -90,6 +91,10 @@ impl Backend for Spy {
 
     fn needs_connection(&self) -> bool {
         self.needs_connection
+    }
+
+    fn server_addresses(&self) -> Vec<String> {
+        vec![self.address.to_owned()]
     }
 
     fn has_independent_watches(&self) -> bool {
