@@ -312,6 +312,23 @@ mod tests {
         assert!(started.elapsed() <= JUMP_CHECK_INTERVAL, "{:?}", started.elapsed());
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn only_a_lead_above_the_threshold_is_a_jump() {
+        let clock = Clock::tokio();
+        let above = JUMP_THRESHOLD + Duration::from_nanos(1);
+        for (lead, expected) in [(Duration::ZERO, false), (JUMP_THRESHOLD, false), (above, true)] {
+            let (has_jumped, ()) = tokio::join!(clock.check_for_jump(), async { clock.jump(lead) });
+            assert_eq!(has_jumped, expected, "{lead:?}");
+        }
+    }
+
+    #[test]
+    fn the_system_clock_advances() {
+        let clock = Clock::system();
+        let start = clock.now();
+        assert!((0..1_000_000).any(|_| clock.now() > start));
+    }
+
     #[test]
     fn another_machine_has_another_time() {
         let here = Clock::system();

@@ -115,3 +115,34 @@ impl<'a> FromIterator<&'a Self> for CallScope {
         all
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[tokio::test]
+    async fn a_request_for_several_calls_waits_for_the_longest_minimum_timeout() {
+        let mut scopes = Vec::new();
+        for seconds in [1, 3, 2] {
+            scopes.push(CallScope::with_min_timeout(SECOND * seconds).run(async { CallScope::current() }).await);
+        }
+        assert_eq!(CallScope::from_iter(&scopes).run(async { CallScope::min_timeout() }).await, SECOND * 3);
+        assert_eq!(CallScope::min_timeout(), Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_for_several_calls_is_idle_since_the_latest_and_restarts_them_all() {
+        let clock = Clock::tokio();
+        let calls = [1, 3].map(|seconds| Progress::new(&clock, clock.now() + SECOND * seconds));
+        clock.jump(SECOND * 5);
+        let request = async {
+            assert_eq!(CallScope::idle_time(), Some(SECOND * 2));
+            report_progress();
+        };
+        CallScope::from_iter(&calls.each_ref().map(CallScope::of)).run(request).await;
+        assert_eq!(calls.map(|call| call.last()), [clock.now(); 2]);
+        assert_eq!(CallScope::idle_time(), None);
+    }
+}

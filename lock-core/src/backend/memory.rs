@@ -381,3 +381,6 @@ impl fmt::Debug for MemoryBackend {
         f.debug_struct("MemoryBackend").finish_non_exhaustive()
     }
 }
+
+#[cfg(test)]
+mod tests;

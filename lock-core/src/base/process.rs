@@ -4,6 +4,9 @@
 //! `pthread_atfork` handler therefore counts the forks instead.
 use std::sync::atomic::{AtomicBool, Ordering};
 
+/// Whether a thread may be registering the fork handler.
+static IS_BUSY: AtomicBool = AtomicBool::new(false);
+
 /// The process that has created a value.
 #[derive(Clone)]
 pub(crate) struct Process {
@@ -38,7 +41,6 @@ impl Process {
 /// In the second case, forkguard would wait for the other thread. If this process was forked during the registration,
 /// that thread does not exist here, so the wait would never end.
 fn count_forks() -> Option<forkguard::Guard> {
-    static IS_BUSY: AtomicBool = AtomicBool::new(false);
     let was_busy = IS_BUSY.swap(true, Ordering::Acquire);
     if was_busy {
         return None;
@@ -66,5 +68,11 @@ mod tests {
                 assert!(Process::current().is_current());
             },
         );
+    }
+
+    #[test]
+    fn a_child_does_not_wait_for_a_registration_that_its_parent_has_begun() {
+        let begin_registration = || IS_BUSY.store(true, Ordering::Release);
+        in_a_fork::check("that_its_parent_has_begun", begin_registration, || assert!(count_forks().is_none()));
     }
 }
