@@ -110,13 +110,12 @@ async fn a_refused_call_leaves_the_task_its_budget() {
 fn a_destructor_that_releases_does_not_hang_the_shutdown_of_the_clients_runtime() {
     struct Job {
         guard: LockGuard,
-        dropped: mpsc::Sender<()>,
+        dropped: mpsc::Sender<lock_core::Result<Release>>,
     }
 
     impl Drop for Job {
         fn drop(&mut self) {
-            let _ = self.guard.release_blocking();
-            self.dropped.send(()).expect("the test is waiting");
+            self.dropped.send(self.guard.release_blocking()).expect("the test is waiting");
         }
     }
 
@@ -134,7 +133,8 @@ fn a_destructor_that_releases_does_not_hang_the_shutdown_of_the_clients_runtime(
     }
     runtime.shutdown_background();
     for _ in 0..20 {
-        dropped.recv_timeout(WAIT).unwrap();
+        let error = dropped.recv_timeout(WAIT).unwrap().unwrap_err();
+        assert_eq!(error.to_string(), "cannot block in a runtime that is shutting down");
     }
 }
 

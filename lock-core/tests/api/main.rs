@@ -1,6 +1,7 @@
 //! The public API. Tests that need global state are separate programs.
 #![cfg(test)]
 
+mod backend_helpers;
 mod blocking;
 mod cancellation;
 mod claims;
@@ -10,6 +11,7 @@ mod extending;
 mod finishing;
 mod futures;
 mod holding;
+mod layers;
 mod leaving_takeovers;
 mod limits;
 mod many_locks;
@@ -17,20 +19,25 @@ mod memory;
 mod migration;
 mod namespaces;
 mod odd_services;
+mod optional_methods;
 mod outages;
 mod overload;
 mod own_thread;
 mod primitives;
 mod progress;
+mod recorder;
 mod releasing;
+mod retried_errors;
 mod retries;
 mod running;
 mod scripted;
 mod send;
+mod settings;
 mod shared;
 mod short_lived_errors;
 mod spawning;
 mod spawning_runtimes;
+mod stub;
 mod takeover;
 mod takeover_deadlines;
 mod url;
