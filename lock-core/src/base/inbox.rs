@@ -156,7 +156,9 @@ mod tests {
         let open = inbox.open();
         let (sender, mut receiver) = oneshot::channel::<()>();
         assert!(inbox.spawn(Box::pin(async move { drop(sender) })).is_ok());
+        assert_eq!(inbox.pending_jobs(), 1);
         drop(open);
+        assert_eq!(inbox.pending_jobs(), 0);
         assert_eq!(receiver.try_recv(), Err(oneshot::error::TryRecvError::Closed));
         assert!(inbox.spawn(Box::pin(async {})).is_err());
     }
