@@ -1,5 +1,4 @@
 use std::collections::{BTreeMap, btree_map};
-use std::fmt;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -95,10 +94,6 @@ impl Waiters {
         } else {
             self.others.remove(&ticket);
         }
-    }
-
-    fn len(&self) -> usize {
-        usize::from(self.head.is_some()) + self.others.len()
     }
 }
 
@@ -272,12 +267,6 @@ impl Ticket {
 impl Drop for Ticket {
     fn drop(&mut self) {
         self.leave(None);
-    }
-}
-
-impl fmt::Debug for LocalQueues {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_map().entries(lock(&self.by_name).iter().map(|(name, queue)| (name, queue.waiting.len()))).finish()
     }
 }
 
