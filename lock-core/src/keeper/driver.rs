@@ -403,3 +403,6 @@ impl Driver {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

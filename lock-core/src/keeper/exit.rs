@@ -138,4 +138,41 @@ mod tests {
             guard.finish_blocking().unwrap();
         });
     }
+
+    /// Runs in a separate process, because the hook affects all clients.
+    #[test]
+    fn only_the_exit_of_the_main_thread_ends_the_takeovers_of_open_clients() {
+        let ends_takeovers = |thread_name: &str, before_exit: fn(&LockClient)| {
+            let builder = LockClient::builder(MemoryBackend::new()).takeover_delay(Duration::from_secs(60));
+            let client = builder.unwrap().build();
+            futures_executor::block_on(client.lock("a").inspect()).unwrap();
+            let clone = client.clone();
+            let thread = thread::Builder::new().name(thread_name.to_owned()).spawn(move || {
+                drop(clone.lock("a"));
+                before_exit(&clone);
+            });
+            thread.unwrap().join().unwrap();
+            client.context().takeovers.must_end.wait_until_set().now_or_never().is_some()
+        };
+        let check = || {
+            assert!(ends_takeovers("main", |_| {}));
+            assert!(!ends_takeovers("worker", |_| {}));
+            assert!(!ends_takeovers("main", |client| client.context().keepers.close()));
+            assert!(!ends_takeovers("main", |_| install_hook(std::os::unix::process::parent_id())));
+        };
+        in_a_fork::check("only_the_exit_of_the_main_thread", || {}, check);
+    }
+
+    #[test]
+    fn the_exit_waits_for_its_tasks_but_not_beyond_the_timeout() {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_time().build().unwrap();
+        let context = Arc::clone(LockClient::new(MemoryBackend::new()).context());
+        let clients = [Client { context, runtime: runtime.handle().clone() }];
+        run_on(clients.iter(), Duration::from_millis(1), |_| std::future::pending());
+        run_on(clients.iter(), Duration::from_secs(3600), |context| async move {
+            sleep(Duration::from_millis(20)).await;
+            context.keepers.close();
+        });
+        assert!(clients[0].context.keepers.is_closing());
+    }
 }

@@ -38,3 +38,6 @@ pub(crate) use self::watch::{Target, Watches};
 /// ignores is a setting, an estimate, a flag or a bounded cache.
 #[cfg(feature = "test-util")]
 pub(crate) type Usage = Vec<(&'static str, usize)>;
+
+#[cfg(test)]
+mod tests;

@@ -228,4 +228,17 @@ mod tests {
         assert_eq!(registry.unreleased(at(999)), Vec::from_iter((990..1000).map(name)));
         assert!(lock(&registry.unreleased).expires_by.len() <= 20);
     }
+
+    #[test]
+    fn expired_grants_are_pruned_only_when_the_number_of_grants_has_doubled() {
+        let registry = Registry::default();
+        let at = |seconds| BootTime::from_boot(Duration::from_secs(seconds));
+        // The ninth grant finds 8 that have not expired. All 9 have expired when the others are recorded.
+        for (numbers, now, size) in [(0..9, 0, 9), (9..16, 10, 16), (16..17, 10, 8)] {
+            for number in numbers {
+                registry.record_unreleased(&LockName::new(number.to_string()).unwrap(), at(now + 10), at(now));
+            }
+            assert_eq!(lock(&registry.unreleased).expires_by.len(), size);
+        }
+    }
 }

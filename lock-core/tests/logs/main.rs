@@ -4,4 +4,5 @@
 
 mod captured;
 mod events;
+mod levels;
 mod output;

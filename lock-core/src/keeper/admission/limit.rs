@@ -125,3 +125,6 @@ impl Limit {
         ceiling.max(self.lowest_latency * 5 / 4)
     }
 }
+
+#[cfg(test)]
+mod tests;

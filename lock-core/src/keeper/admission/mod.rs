@@ -177,3 +177,6 @@ async fn tick(control: Arc<AdmissionControl>) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

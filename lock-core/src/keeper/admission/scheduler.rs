@@ -242,3 +242,6 @@ impl Scheduler {
 fn overloaded() -> Error {
     Error::new(ErrorKind::Unavailable, "overloaded: the client has more calls than the service can handle")
 }
+
+#[cfg(test)]
+mod tests;
