@@ -46,3 +46,18 @@ async fn a_dropped_client_leaves_no_task_behind() {
     sleep(ms(1)).await;
     assert_eq!(context.strong_count(), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_leak_check_sees_each_part_that_is_in_use() {
+    let context = context(MemoryBackend::new());
+    let tickets = Vec::from_iter((0..33).map(|_| context.queues.join(&name(), Mode::Exclusive)));
+    let _keepers = Vec::from_iter(tickets.iter().map(|ticket| context.keepers.register(ticket)));
+    let _takeover = context.takeovers.count();
+    let _release = context.release_limit.acquire().await;
+    context.reply(oneshot::channel().0, ());
+    let in_use = context.usage().into_iter().filter(|(_, size)| *size > 0).map(|(what, _)| what);
+    assert_eq!(
+        Vec::from_iter(in_use),
+        ["keepers", "takeovers", "local queues", "releases in flight", "batches of replies"]
+    );
+}
