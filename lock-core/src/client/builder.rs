@@ -41,7 +41,7 @@ impl LockClientBuilder {
     }
 
     /// Combines two builders into one, whose backend is the result of `join` on their two backends. Each timeout is the
-    /// longer of the two, and all other settings come from `self`.
+    /// longer of those that are set, and all other settings come from `self`.
     pub(crate) fn combine(
         self,
         other: Self,
