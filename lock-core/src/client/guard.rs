@@ -231,7 +231,12 @@ impl LockGuard {
         let (reply, response) = oneshot::channel();
         // If the keeper has ended, `send` drops `reply`, so the wait below fails immediately.
         self.lease.commands.send(Command::Extend { ttl, reply });
-        response.await.unwrap_or_else(|_| Err(self.lease.ended_error()))
+        tokio::select! {
+            biased;
+            result = response => result.unwrap_or_else(|_| Err(self.lease.ended_error())),
+            // A command that is still queued would not be dropped until the keeper has released the claim.
+            _ = self.lost() => Err(self.lease.ended_error()),
+        }
     }
 
     /// Releases the lock, and checks that the lease lasted until then. Use it at the end of the protected work.

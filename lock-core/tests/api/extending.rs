@@ -38,6 +38,19 @@ async fn a_slow_response_that_still_counts_is_awaited() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_queued_extension_fails_at_the_loss_and_does_not_wait_for_the_release() {
+    let locks = TestLocks::new();
+    let guard = locks.client().lock("a").ttl(TTL).acquire().await.unwrap();
+    locks.hang(Op::Extend);
+    locks.hang(Op::Release);
+    // From now on, an automatic extension is always in flight.
+    sleep(TTL / 10 * 9).await;
+    let expiry = Instant::now() + guard.remaining();
+    assert_eq!(guard.extend(TTL).await.unwrap_err().kind(), ErrorKind::Lost);
+    assert_eq!(Instant::now(), expiry);
+}
+
+#[tokio::test(start_paused = true)]
 async fn extensions_whose_callers_are_gone_are_not_sent() {
     let locks = TestLocks::new();
     let guard = locks.client().lock("a").ttl(TTL).acquire().await.unwrap();
