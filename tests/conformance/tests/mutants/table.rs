@@ -15,8 +15,6 @@ const UNPROVED: &[&str] = &[
     "client_holding::a_lock_is_held_while_the_application_blocks_its_thread",
     "client_limits::an_odd_ttl_is_rounded_and_not_refused",
     "client_limits::names_that_mean_something_elsewhere_are_just_names",
-    "client_loss::what_the_service_forgot_is_not_brought_back",
-    "client_waiting::a_waiter_gets_the_whole_ttl_when_a_lease_ran_out",
     "processes::a_holder_that_was_stopped_too_long_does_not_revive_a_free_lock",
     "processes::a_holder_that_was_stopped_too_long_knows_it_at_once",
     "processes::a_lock_is_held_against_other_processes",

@@ -35,7 +35,7 @@ pub(crate) struct StressWorkload {
     pub(crate) wait: Duration,
     /// Whether the tasks also acquire as readers. If so, two out of three acquisitions are shared, on average.
     pub(crate) has_readers: bool,
-    /// Only a call that takes this long may return `Unavailable`, or `NotHeld` for a lease that has not expired.
+    /// Only an acquire or a release that takes this long may return `Unavailable`, or `NotHeld` for a lease that has not expired.
     pub(crate) slow_call: Duration,
 }
 
@@ -146,9 +146,10 @@ impl StressTask {
         sleep(self.random_duration()).await;
         let extends = self.rng.u8(0..4) == 0;
         if extends {
-            match self.call(guard.extend(guard.ttl())).await {
+            match guard.extend(guard.ttl()).await {
                 Ok(()) => acquisition.record(What::Extended { until: guard.lease().deadline() }),
-                // On a busy machine, the lease may have expired by now. The monitor reports any earlier loss.
+                // A backend may give up on conflicting writes, since the client retries its own extensions. The lease
+                // may also have expired. The monitor reports an earlier loss, and any other error.
                 Err(error) => acquisition.record(What::Failed(error.kind())),
             }
         }
