@@ -98,6 +98,13 @@ fn kept_seeds() {
     search(KEPT_SEEDS.iter().copied());
 }
 
+/// Unlike new seeds, these give the same result in every run.
+#[test]
+#[ignore = "takes minutes: scripts/test --full seeds"]
+fn merge_seeds() {
+    search((0..50_000).map(Seed::nth_takeover).chain((0..50_000).map(Seed::nth)));
+}
+
 #[test]
 #[ignore = "takes minutes: scripts/test --full simulation"]
 fn new_seeds() {

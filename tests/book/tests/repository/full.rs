@@ -12,7 +12,7 @@ const PASSED: &str = "echo 'test result: ok. 1 passed; 0 failed; 0 ignored'";
 
 /// Lists two test programs for each backend, and logs any other command.
 const CARGO: &str = r#"
-    [ "$1" = build ] || { echo "cargo $* seed=$LOCK_SIMULATION_SEED" >>calls; exit; }
+    [ "$1" = build ] || { echo "cargo $*" >>calls; exit; }
     for backend in $(scripts/backends); do
         for name in conformance server; do
             jq -n --arg package "$(pwd -P)/lock-$backend" --arg name $name --arg program "$PWD/bin/$name" '{
@@ -78,7 +78,7 @@ fn merge_runs_each_of_its_parts_once_and_with_fixed_seeds() {
     let Run { status, stdout, calls } = checkout.run("scripts/test --full merge cost");
     assert_eq!(status, Some(0), "{stdout}");
     assert!(calls.starts_with("test-setup oldest seeds mutants cost CI=true\ntest-platforms oldest "), "{calls}");
-    assert!(calls.contains(" new_seeds new_takeover_seeds seed=near-0\n"), "{calls}");
+    assert!(calls.contains(" merge_seeds "), "{calls}");
 }
 
 #[test]
