@@ -107,7 +107,10 @@ fn strict_runs_the_whole_suite_and_nothing_else_on_each_backend() {
         let matching = suites.iter().filter(|suite| suite.contains(filter));
         Vec::from_iter(matching.map(|suite| suite.split(' ').next().unwrap().trim_start_matches("lock-")))
     };
-    assert_eq!(backends_with(" --skip [ "), BACKENDS);
+    let mut untagged = backends_with(" --skip [ ");
+    untagged.dedup();
+    assert_eq!(untagged, BACKENDS);
+    assert_eq!(backends_with(" --skip client_crowd:: "), backends_with(" [ client_crowd:: "));
     assert_eq!(backends_with(" restart "), ["kubernetes", "mysql", "s3"]);
 }
 
