@@ -80,7 +80,7 @@ pub(super) async fn a_failed_conformance_run_names_a_missing_permission() {
     let locks = Locks::at(format!("redis://{}", server.address()));
     let passed = done(&mut locks.lockctl(&["conformance", "a_second_owner_is_refused"])).await;
     assert!(passed.status == Some(0) && !passed.stderr.contains("doctor"), "{passed:?}");
-    let failed = done(&mut locks.lockctl(&["conformance", "the_next_in_the_queue_is_called"])).await;
+    let failed = done(&mut locks.lockctl(&["conformance", "a_release_calls_a_waiter"])).await;
     assert!(failed.status == Some(101) && failed.stderr.contains("PUBLISH"), "{failed:?}");
 }
 

@@ -23,8 +23,8 @@ pub(super) struct Inbox {
     pub(super) last_late_grant: Option<BootTime>,
 }
 
-/// Forwards the child's responses to `inbox`, its history to `record` and its first violation to `violation`, until the child
-/// exits.
+/// Forwards the child's responses to `inbox`, its history to `record` and its first violation to `violation`, until
+/// the child exits.
 pub(super) fn read_output(
     pid: Pid,
     stdout: ChildStdout,

@@ -1,7 +1,7 @@
 //! Checks every call to the backend against the rules that hold in any case, on any machine.
 //!
-//! A case checks the results that it is about. It tolerates others, and does not see the calls that a `LockClient` makes
-//! in the background. A fault could hide there, or behind a failure that a slow machine can explain.
+//! A case checks the results that it is about. It tolerates others, and does not see the calls that a `LockClient`
+//! makes in the background. A fault could hide there, or behind a failure that a slow machine can explain.
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Mutex;

@@ -35,7 +35,8 @@ pub(crate) struct StressWorkload {
     pub(crate) wait: Duration,
     /// Whether the tasks also acquire as readers. If so, two out of three acquisitions are shared, on average.
     pub(crate) has_readers: bool,
-    /// Only an acquire or a release that takes this long may return `Unavailable`, or `NotHeld` for a lease that has not expired.
+    /// Only an acquire or a release that takes this long may return `Unavailable`, or `NotHeld` for a lease that has
+    /// not expired.
     pub(crate) slow_call: Duration,
 }
 
