@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::support::counter::{PROCESSES, ROUNDS, count};
 use crate::support::service::{assert_failed, assert_ran, redis_command};
-use crate::support::{Locks, done};
+use crate::support::{Locks, TEST_TIMEOUT, done, within};
 
 async fn start() -> Server {
     Server::start(redis).await.unwrap()
@@ -80,8 +80,11 @@ pub(super) async fn a_failed_conformance_run_names_a_missing_permission() {
     let locks = Locks::at(format!("redis://{}", server.address()));
     let passed = done(&mut locks.lockctl(&["conformance", "a_second_owner_is_refused"])).await;
     assert!(passed.status == Some(0) && !passed.stderr.contains("doctor"), "{passed:?}");
-    let failed = done(&mut locks.lockctl(&["conformance", "a_release_calls_a_waiter"])).await;
-    assert!(failed.status == Some(101) && failed.stderr.contains("PUBLISH"), "{failed:?}");
+    // The case waits 30 s for its notification.
+    let mut suite = locks.lockctl(&["conformance", "a_release_calls_a_waiter"]);
+    let failed = within(3 * TEST_TIMEOUT, suite.output()).await.unwrap();
+    let names_permission = String::from_utf8_lossy(&failed.stderr).contains("PUBLISH denied");
+    assert!(failed.status.code() == Some(101) && names_permission, "{failed:?}");
 }
 
 pub(super) async fn the_doctor_says_what_is_wrong_with_a_server_and_what_it_means() {
