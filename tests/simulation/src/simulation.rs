@@ -66,7 +66,7 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed::new(Near, 6_832_326_700_928_846_067),     // a slot stays free behind waiters with one permit
     Seed::new(Record, 3116),                        // an extension waits for a dead connection
     Seed::new(Far, 1762),                           // an overtaken response prolongs the lease
-    Seed::new(Crowd, 131),                          // other readers make a reader lose its lease
+    Seed::new(Crowd, 2275),                         // other readers make a reader lose its lease
     Seed::new(Crowd, 142),                          // writers overtake a writer
     Seed::new(Crowd, 1477),                         // a crashed waiter keeps its turn
     Seed::new(Takeover, 41_201),                    // an interrupted takeover reports a timeout as an outage
