@@ -45,6 +45,7 @@ pub(crate) async fn doctor(args: &DoctorArgs, schemes: &Schemes) -> Result<Statu
 }
 
 /// Returns what `lockctl doctor` would print.
+#[cfg(feature = "conformance")]
 pub(super) async fn report(service: &Service, schemes: &Schemes) -> Result<String, Failure> {
     let locks = service.open(schemes)?;
     let findings = diagnose(service, &locks, schemes).await;
