@@ -76,10 +76,12 @@ impl Resolutions {
 }
 
 /// Returns the variables to set for the command, with `None` for those to remove.
-pub(crate) fn variables(mut config: Value, resolved: Vec<ResolvedOptions>) -> [(&'static str, Option<String>); 4] {
+pub(crate) fn variables(mut config: Value, resolved: Vec<ResolvedOptions>) -> Vec<(String, Option<String>)> {
     if let Some(file) = config["password_file"].as_str().and_then(absolute) {
         config["password_file"] = file.into();
     }
+    let for_backends = resolved.iter().flat_map(|backend| backend.variables.clone());
+    let mut variables = Vec::from_iter(for_backends.map(|(name, value)| (name, Some(value))));
     let mut resolutions = Resolutions::inherited();
     let mut resolved = resolved.into_iter();
     for_each_url(&mut config, |url| resolutions.export(url, resolved.next().unwrap_or_default()));
@@ -90,12 +92,13 @@ pub(crate) fn variables(mut config: Value, resolved: Vec<ResolvedOptions>) -> [(
     // A configuration that consists of only a URL is exported as `LOCK_URL`, and any other as `LOCK_CONFIG`.
     let table = if url.is_some() { None } else { Some(config.to_string()) };
     let options = if resolutions == Resolutions::default() { None } else { Some(json!(resolutions).to_string()) };
-    [
-        (URL, url.map(|url| url.trim().to_owned())),
-        (CONFIG, table),
-        (FINGERPRINT, Some(fingerprint(&config))),
-        (OPTIONS, options),
-    ]
+    variables.extend([
+        (URL.to_owned(), url.map(|url| url.trim().to_owned())),
+        (CONFIG.to_owned(), table),
+        (FINGERPRINT.to_owned(), Some(fingerprint(&config))),
+        (OPTIONS.to_owned(), options),
+    ]);
+    variables
 }
 
 /// Returns whether an outer lockctl has exported this table as [`CONFIG`].

@@ -187,7 +187,7 @@ impl Service {
     }
 
     /// Returns the environment variables for the command under a lock. `None` means that a variable must be removed.
-    pub(crate) fn variables(&self, locks: &LockClient) -> [(&'static str, Option<String>); 4] {
+    pub(crate) fn variables(&self, locks: &LockClient) -> Vec<(String, Option<String>)> {
         nested::variables(self.source.clone(), resolved_options(locks))
     }
 }

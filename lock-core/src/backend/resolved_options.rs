@@ -10,4 +10,7 @@ pub struct ResolvedOptions {
     /// Options that are passed only to a lockctl that runs under another lockctl, because these options could break
     /// another program that reads the URL.
     pub for_lockctl: Vec<(&'static str, String)>,
+    /// Environment variables that the same backend reads in the other process. Unlike an option, a variable is ignored
+    /// by the versions that do not know it.
+    pub variables: Vec<(String, String)>,
 }

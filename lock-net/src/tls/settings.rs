@@ -32,6 +32,23 @@ pub fn tls_settings(settings: &mut Settings<'_>) -> Result<Tls> {
     Ok(tls)
 }
 
+/// Returns the settings after a call of `with_tls(tls)`. A setter must not make the client trust more servers by
+/// accident, so the CA file and the server name of the `earlier` settings still apply, unless `tls` has its own or turns
+/// verification off.
+pub fn merge_tls(earlier: Option<&Tls>, mut tls: Tls) -> Tls {
+    let Some(earlier) = earlier else { return tls };
+    if !tls.verifies_server() {
+        return tls;
+    }
+    if let (None, Some(file)) = (tls.ca(), earlier.ca()) {
+        tls = tls.with_ca(file);
+    }
+    if let (None, Some(name)) = (tls.server_name(), earlier.server_name()) {
+        tls = tls.with_server_name(name);
+    }
+    tls
+}
+
 /// Returns the preflight warning if verification is turned off.
 pub fn verification_warning(tls: Option<&Tls>) -> Option<Finding> {
     if tls?.verifies_server() {

@@ -24,8 +24,8 @@ pub(crate) fn variables(
     if let Some(run) = target.periodic_run() {
         variables.push(("LOCK_PERIOD", Some(run.start().to_string())));
     }
-    variables.extend(service.variables(locks));
-    variables.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    let of_locks = variables.into_iter().map(|(name, value)| (name.to_owned(), value));
+    of_locks.chain(service.variables(locks)).collect()
 }
 
 /// Returns the variables that describe the held locks.
