@@ -9,6 +9,9 @@ use url::Url;
 
 use crate::error::invalid;
 
+/// The start of the names of the variables that an enclosing lockctl exports for this backend.
+pub(crate) const OUTER_PREFIX: &str = "LOCK_OUTER_S3_";
+
 #[derive(Clone, Default)]
 pub(crate) struct Environment {
     pub(crate) variables: HashMap<String, String>,
@@ -19,7 +22,9 @@ impl Environment {
     pub(crate) fn current() -> Self {
         let all_variables =
             env::vars_os().map(|(name, value)| (name.display().to_string(), value.display().to_string()));
-        Self { variables: all_variables.filter(|(name, _)| name.starts_with("AWS_")).collect(), home: env::home_dir() }
+        let is_relevant =
+            |name: &str| name.starts_with("AWS_") || name.starts_with(OUTER_PREFIX) || name == "BOTO_CONFIG";
+        Self { variables: all_variables.filter(|(name, _)| is_relevant(name)).collect(), home: env::home_dir() }
     }
 
     /// Returns the value of a variable. An empty one counts as unset, since CI systems clear a variable by making it
@@ -44,6 +49,10 @@ impl Environment {
             Some(specific) => Ok(Some(specific)),
             None => self.endpoint("AWS_ENDPOINT_URL"),
         }
+    }
+
+    pub(crate) fn region(&self) -> Option<&str> {
+        self.get("AWS_REGION").or(self.get("AWS_DEFAULT_REGION"))
     }
 
     pub(crate) fn profile_name(&self) -> Option<&str> {

@@ -23,19 +23,24 @@
 //!
 #![cfg_attr(not(doctest), doc = include_str!("../manual.md"))]
 
+mod amazon;
 mod config;
 mod credentials;
 mod crypto;
+mod endpoint_settings;
 mod environment;
 mod error;
+mod identity;
 mod ini;
 mod layout;
 mod location;
+mod nested;
 mod network;
 mod preflight;
 mod profile;
-mod refresh;
+mod resolver;
 mod session;
+mod sessions;
 mod store;
 mod target;
 mod transport;

@@ -2,13 +2,10 @@
 use lock_core::Result;
 use lock_net::http::Endpoint;
 
+use crate::amazon::{self, Partition, Variant};
 use crate::config::{S3Config, is_label};
 use crate::environment::parse_url;
 use crate::error::invalid;
-
-/// The prefixes of the regions outside AWS's main partition. The same bucket name refers to a different bucket in each
-/// partition.
-const PARTITIONS: [&str; 5] = ["cn-", "eusc-", "eu-iso", "us-gov-", "us-iso"];
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Location {
@@ -17,32 +14,32 @@ pub(crate) struct Location {
 }
 
 impl Location {
-    /// If `server` is `None`, the location is Amazon S3 in `region`.
-    pub(crate) fn new(server: Option<Endpoint>, region: Option<&str>) -> Result<Self> {
+    /// If `server` is `None`, the location is this `variant` of Amazon S3 in `region`.
+    pub(crate) fn new(server: Option<Endpoint>, region: Option<&str>, variant: Variant) -> Result<Self> {
         let region = region.unwrap_or("us-east-1");
         if !is_label(region) {
             return Err(invalid("invalid region or AWS_REGION: expected a name such as eu-west-1"));
         }
         let server = match server {
             Some(server) => server,
-            None => aws_endpoint("s3", region)?,
+            None => variant.s3_endpoint(region)?,
         };
         Ok(Self { server, region: region.to_owned() })
     }
 
     pub(crate) fn is_in_aws(&self) -> bool {
-        self.server.address.host.trim_end_matches(".cn").ends_with(".amazonaws.com")
+        amazon::strip_domain(&self.server.address.host).is_some()
     }
 
     /// Returns whether the server is Amazon S3 itself.
     pub(crate) fn is_amazon(&self) -> bool {
-        is_amazon_s3(&self.server.address.host)
+        amazon::is_s3(&self.server.address.host)
     }
 
     /// Returns whether a bucket name refers to the same bucket at both locations.
     pub(crate) fn has_same_buckets(&self, other: &Self) -> bool {
         if self.is_amazon() && other.is_amazon() {
-            return partition(&self.server.address.host) == partition(&other.server.address.host);
+            return Partition::of_host(&self.server.address.host) == Partition::of_host(&other.server.address.host);
         }
         self.server.address == other.server.address && self.server.path == other.server.path
     }
@@ -58,7 +55,7 @@ impl Location {
         let mut moved = Self { server: self.server.clone(), region: region.to_owned() };
         if self.is_amazon() {
             let host = &self.server.address.host;
-            let regional = match host.split('.').find(|label| is_region(label)) {
+            let regional = match amazon::region_in(host) {
                 Some(label) => host.replacen(label, region, 1),
                 None => format!("s3.{region}.amazonaws.com"),
             };
@@ -86,47 +83,9 @@ impl Location {
     }
 }
 
-pub(crate) fn aws_endpoint(service: &str, region: &str) -> Result<Endpoint> {
-    let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
-    format!("https://{service}.{region}.{domain}").parse()
-}
-
-fn partition(host: &str) -> Option<&str> {
-    let region = host.split('.').find(|label| is_region(label))?;
-    PARTITIONS.into_iter().find(|prefix| region.starts_with(prefix))
-}
-
-/// Returns whether `host` is a public endpoint of S3. Checking the domain is not enough, because other names under
-/// `amazonaws.com` lead to the servers of AWS customers.
-fn is_amazon_s3(host: &str) -> bool {
-    let Some(name) = host.strip_suffix(".cn").unwrap_or(host).strip_suffix(".amazonaws.com") else { return false };
-    match name.split('.').collect::<Vec<_>>()[..] {
-        ["s3"] => true,
-        ["s3" | "s3-fips", region] | ["s3" | "s3-fips", "dualstack", region] => is_region(region),
-        _ => false,
-    }
-}
-
-fn is_region(label: &str) -> bool {
-    label.contains('-') && label.ends_with(|last: char| last.is_ascii_digit())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_the_endpoints_of_s3_count_as_amazon() {
-        for host in ["s3.amazonaws.com", "s3.cn-north-1.amazonaws.com.cn", "s3-fips.dualstack.us-east-1.amazonaws.com"]
-        {
-            assert!(is_amazon_s3(host), "{host}");
-        }
-        for host in
-            ["s3.elb.amazonaws.com", "s3-1.us-east-1.elb.amazonaws.com", "s3.amazonaws.com.example", "s3.example"]
-        {
-            assert!(!is_amazon_s3(host), "{host}");
-        }
-    }
 
     #[test]
     fn another_region_never_means_other_buckets() {
@@ -144,7 +103,8 @@ mod tests {
             ("s3.us-east-1.amazonaws.com", "elb", None),
             ("s3.us-east-1.amazonaws.com", "a.example/", None),
         ] {
-            let location = Location::new(Some(format!("https://{host}").parse().unwrap()), None).unwrap();
+            let location =
+                Location::new(Some(format!("https://{host}").parse().unwrap()), None, Variant::default()).unwrap();
             assert_eq!(location.in_region(region).map(|it| it.server.address.host).as_deref(), expected, "{region}");
         }
     }

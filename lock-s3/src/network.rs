@@ -1,9 +1,9 @@
-//! The settings that all connections of a client share, including those to the services that issue keys.
+//! The settings that all connections with one set of keys share, including those to the services that issue the keys.
 use std::path::PathBuf;
 
-use lock_core::{Result, Tls};
+use lock_core::{Result, Tls, read_files};
 use lock_net::http::{Endpoint, Pool, Route, Router};
-use lock_net::{SharedTimeouts, TlsClient, TlsLoader};
+use lock_net::{Certificates, Pem, SharedTimeouts, TlsClient};
 
 use crate::transport::Transport;
 
@@ -17,46 +17,77 @@ pub(crate) enum Authorities {
     SystemAndBundle(PathBuf),
 }
 
+/// The contents of [`Authorities`].
+#[derive(Clone)]
+enum Trust {
+    /// An unreadable bundle is an error only for a connection that needs it.
+    Only(Result<Pem>),
+    SystemAnd(Option<Pem>),
+}
+
 #[derive(Clone)]
 pub(crate) struct Network {
-    pub(crate) authorities: Authorities,
-    pub(crate) router: Router,
-    pub(crate) timeouts: SharedTimeouts,
+    trust: Trust,
+    /// The TLS options of the URL and the contents of their files. They are not for the services that issue keys.
+    bucket_tls: Tls,
+    bucket_certificates: Certificates,
+    router: Router,
+    timeouts: SharedTimeouts,
 }
 
 impl Network {
-    pub(crate) async fn transport(&self, endpoint: &Endpoint, tls: Tls) -> Result<Transport> {
-        self.transport_on(self.router.route(endpoint)?, endpoint, tls).await
+    /// Reads the certificate files. This may block.
+    pub(crate) fn read(authorities: &Authorities, tls: Tls, router: &Router, timeouts: SharedTimeouts) -> Result<Self> {
+        let bucket_certificates = Certificates::read(&tls)?;
+        let trust = match authorities {
+            Authorities::System => Trust::SystemAnd(None),
+            Authorities::Bundle(file) => Trust::Only(Pem::read(file)),
+            // The client would work without the profile, so an unreadable bundle must not stop it.
+            Authorities::SystemAndBundle(file) => Trust::SystemAnd(Pem::read(file).ok()),
+        };
+        let bundle = match &trust {
+            Trust::Only(bundle) => bundle.clone().ok(),
+            Trust::SystemAnd(bundle) => bundle.clone(),
+        };
+        let router = router.trusting(bucket_certificates.ca.clone().or(bundle));
+        Ok(Self { trust, bucket_tls: tls, bucket_certificates, router, timeouts })
+    }
+
+    pub(crate) async fn bucket_transport(&self, endpoint: &Endpoint) -> Result<Transport> {
+        let route = self.router.route(endpoint)?;
+        self.transport(route, endpoint, self.bucket_tls.clone(), self.bucket_certificates.clone()).await
+    }
+
+    /// Returns a transport to STS or SSO.
+    pub(crate) async fn issuer_transport(&self, endpoint: &Endpoint) -> Result<Transport> {
+        self.transport(self.router.route(endpoint)?, endpoint, Tls::new(), Certificates::default()).await
     }
 
     /// Returns a transport to the service that issues the keys of a container or an instance. It never uses a proxy:
     /// the service is local to each host, so a proxy would return the keys of its own host.
     pub(crate) async fn local_transport(&self, endpoint: &Endpoint) -> Result<Transport> {
-        self.transport_on(Route::default(), endpoint, Tls::new()).await
+        self.transport(Route::default(), endpoint, Tls::new(), Certificates::default()).await
     }
 
-    async fn transport_on(&self, route: Route, endpoint: &Endpoint, tls: Tls) -> Result<Transport> {
-        let client = if endpoint.has_tls { self.tls_client(&endpoint.address.host, tls).await? } else { None };
+    async fn transport(&self, route: Route, endpoint: &Endpoint, tls: Tls, own: Certificates) -> Result<Transport> {
+        let mut client = None;
+        if endpoint.has_tls {
+            let host = endpoint.address.host.clone();
+            let trust = self.trust.clone();
+            client = Some(read_files(move || tls_client(&host, &tls, own, trust)).await?);
+        }
         let pool = Pool::new(endpoint.clone(), client, self.timeouts.clone());
         Ok(Transport::new(pool.with_route(route)))
     }
+}
 
-    async fn tls_client(&self, host: &str, tls: Tls) -> Result<Option<TlsClient>> {
-        let loader = TlsLoader::default();
-        if tls.ca().is_some() {
-            return loader.load(Some(&tls), host).await;
-        }
-        match &self.authorities {
-            Authorities::System => loader.load(Some(&tls), host).await,
-            Authorities::Bundle(file) => loader.load(Some(&tls.with_ca(file)), host).await,
-            Authorities::SystemAndBundle(file) => {
-                let with_bundle = tls.clone().with_ca(file);
-                match loader.load_with_system_roots(Some(&with_bundle), host).await {
-                    Ok(client) => Ok(client),
-                    // The client would work without the profile, so an invalid bundle must not stop it.
-                    Err(_) => loader.load(Some(&tls), host).await,
-                }
-            }
-        }
+/// This may block to read the system's certificates.
+fn tls_client(host: &str, tls: &Tls, own: Certificates, trust: Trust) -> Result<TlsClient> {
+    if own.ca.is_some() || !tls.verifies_server() {
+        return TlsClient::from_certificates(tls, host, own);
+    }
+    match trust {
+        Trust::Only(bundle) => TlsClient::from_certificates(tls, host, Certificates { ca: Some(bundle?), ..own }),
+        Trust::SystemAnd(ca) => TlsClient::with_system_roots(tls, host, Certificates { ca, ..own }),
     }
 }

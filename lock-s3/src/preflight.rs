@@ -7,13 +7,14 @@ use futures_util::future::join_all;
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Finding, Result};
 use lock_fence::{Probe, Verdict};
-use lock_net::http::Overlap;
+use lock_net::http::{Operation, Overlap};
 use lock_net::verification_warning;
 use object_store::ObjectStoreExt;
 
 use crate::config::S3Config;
 use crate::error::{from_store, lacks_permission};
 use crate::session::Session;
+use crate::sessions::Sessions;
 use crate::transport::{Exchange, Trace};
 
 /// The resolution of the `Date` header.
@@ -28,36 +29,41 @@ const CONCURRENT_RACES: usize = 4;
 
 /// Checks what a client has to know before its first write. Amazon documents that its conditional writes are atomic, so
 /// only other servers need the probe.
-pub(crate) async fn check(session: Arc<Session>, config: &S3Config) -> Result<Vec<Finding>> {
+pub(crate) async fn check(sessions: &Sessions, config: &S3Config) -> Result<Vec<Finding>> {
     let mut findings = Vec::from_iter(verification_warning(Some(&config.tls)));
     let trace = Trace::default();
 
     // The listing comes first, because some servers create a missing bucket for a write.
     let unused_path = Probe::new(config.prefix.clone()).path;
-    match Arc::clone(&session).list(unused_path.as_ref(), None, &trace).await {
+    let listed = sessions.call(Operation::Other, |session| session.list(unused_path.as_ref(), None, &trace)).await;
+    let is_amazon = sessions.loaded().is_some_and(|session| session.is_amazon());
+    match listed {
         Ok(_) => {}
-        Err(error) if session.is_amazon() && lacks_permission(&error) => {
+        Err(error) if is_amazon && lacks_permission(&error) => {
             let consequence = "a lock that was never used cannot be acquired";
             findings.push(Finding::warning("permissions", error.to_string(), consequence, "allow s3:ListBucket"));
         }
         Err(error) => return Err(error),
     }
 
-    let found = format!("the bucket is {}{}", session.pool.endpoint(), session.pool.describe_route());
-    findings.insert(0, Finding::good("connection", found));
-    if !session.is_amazon() {
-        findings.extend(check_conditions(&session, config, trace).await?);
+    if !is_amazon {
+        let probe = |session| check_conditions(session, config, &trace);
+        findings.extend(sessions.call(Operation::Other, probe).await?);
+    }
+    if let Some(session) = sessions.loaded() {
+        let found = format!("the bucket is {}{}", session.pool.endpoint(), session.pool.describe_route());
+        findings.insert(0, Finding::good("connection", found));
     }
     Ok(findings)
 }
 
 /// Runs the probe, and reports what its responses reveal.
-pub(crate) async fn check_conditions(session: &Arc<Session>, config: &S3Config, trace: Trace) -> Result<Vec<Finding>> {
-    let mut result = probe(session, config, CREATE_AND_REPLACE, &trace).await;
+pub(crate) async fn check_conditions(session: Arc<Session>, config: &S3Config, trace: &Trace) -> Result<Vec<Finding>> {
+    let mut result = probe(&session, config, CREATE_AND_REPLACE, trace).await;
     if result.as_ref().is_err_and(|error| error.to_string().contains(Probe::REJECTS_ALL)) {
         // The probe also sees every write rejected if a proxy resends the one successful write. Such a proxy is no risk
         // to mutual exclusion, so run the probe once more.
-        result = probe(session, config, CREATE_AND_REPLACE, &trace).await;
+        result = probe(&session, config, CREATE_AND_REPLACE, trace).await;
     }
     let passed = result?;
 

@@ -1,6 +1,6 @@
 //! Reads the profiles in `~/.aws/config` and `~/.aws/credentials`.
-use lock_core::Result;
 use lock_core::internal::excerpt;
+use lock_core::{Error, Result};
 use lock_net::http::Endpoint;
 
 use crate::environment::Environment;
@@ -14,7 +14,7 @@ pub(crate) const SECRET_KEY: &str = "aws_secret_access_key";
 pub(crate) struct SharedFiles {
     config: Vec<NamedSection>,
     credentials: Vec<NamedSection>,
-    /// The keys in `~/.boto`, which the AWS CLI uses if the profile has none.
+    /// The keys in `BOTO_CONFIG` or `~/.boto`, which the AWS CLI uses if the profile has none.
     pub(crate) boto: Option<Section>,
 }
 
@@ -22,22 +22,13 @@ impl SharedFiles {
     pub(crate) fn read(environment: &Environment) -> Result<Self> {
         let read = |path: &str| ini::read(&environment.expand_home(path));
         // Other programs use `~/.boto` too, so an invalid one is ignored.
-        let mut boto = read("~/.boto").unwrap_or_default();
+        let mut boto = read(environment.get("BOTO_CONFIG").unwrap_or("~/.boto")).unwrap_or_default();
         boto.retain(|section| section.header == "Credentials" && section.values.contains_key(KEY_ID));
         Ok(Self {
             config: read(environment.get("AWS_CONFIG_FILE").unwrap_or("~/.aws/config"))?,
             credentials: read(environment.get("AWS_SHARED_CREDENTIALS_FILE").unwrap_or("~/.aws/credentials"))?,
             boto: boto.pop().map(|section| section.values),
         })
-    }
-
-    /// Returns the profile that the environment selects. If a variable names a profile, that profile must exist. If
-    /// not, returns the default profile, which is empty if the files lack it.
-    pub(crate) fn selected(&self, environment: &Environment) -> Result<Profile<'_>> {
-        match environment.profile_name() {
-            Some(name) => self.profile(name),
-            None => Ok(self.sections_of("default")),
-        }
     }
 
     pub(crate) fn profile(&self, name: &str) -> Result<Profile<'_>> {
@@ -60,6 +51,16 @@ impl SharedFiles {
         let credentials =
             self.credentials.iter().rfind(|section| section.header == name).map(|section| &section.values);
         Profile { name: name.to_owned(), config: self.section("profile", name), credentials, files: self }
+    }
+}
+
+/// Returns the profile that the environment selects. If a variable names a profile, that profile must exist. If not,
+/// returns the default profile, which is empty if the files lack it.
+pub(crate) fn selected_profile<'a>(environment: &Environment, files: &'a Result<SharedFiles>) -> Result<Profile<'a>> {
+    let files = files.as_ref().map_err(Error::clone)?;
+    match environment.profile_name() {
+        Some(name) => files.profile(name),
+        None => Ok(files.sections_of("default")),
     }
 }
 
@@ -94,12 +95,7 @@ impl<'a> Profile<'a> {
     }
 
     /// Returns the endpoint that the profile sets for a service, such as `s3`.
-    pub(crate) fn endpoint(&self, service: &str, environment: &Environment) -> Result<Option<Endpoint>> {
-        let ignore =
-            environment.get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS").or(self.get("ignore_configured_endpoint_urls"));
-        if ignore.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-            return Ok(None);
-        }
+    pub(crate) fn endpoint(&self, service: &str) -> Result<Option<Endpoint>> {
         let Some(url) = self.service_url(service).or(self.get("endpoint_url")) else { return Ok(None) };
         let endpoint = url.parse::<Endpoint>().map_err(|error| error.in_context(self.describe()))?;
         Ok(Some(endpoint))

@@ -59,7 +59,7 @@ impl Session {
         keys: &AwsCredential,
     ) -> Result<Arc<Self>> {
         let bucket = options.location.bucket(config)?;
-        let mut transport = network.transport(&bucket, config.tls.clone()).await?;
+        let mut transport = network.bucket_transport(&bucket).await?;
         transport.secret = keys.token.clone().map(Secret::new);
         // A secret key gets the same hints as a password, such as the one about trailing whitespace.
         let (_, hint) = Password::Given(Secret::new(&keys.secret_key)).read_with_hint()?;

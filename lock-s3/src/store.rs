@@ -6,13 +6,14 @@ use futures_util::future::{BoxFuture, Shared};
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use lock_core::internal::{CallScope, lock};
 use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result, Timeouts, async_trait};
+use lock_net::http::Operation;
 use lock_net::{ConnectionLog, SharedTimeouts};
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
 use object_store::path::Path;
 
 use crate::config::S3Config;
-use crate::refresh::Sessions;
 use crate::session::Session;
+use crate::sessions::Sessions;
 use crate::transport::Trace;
 use crate::{layout, preflight};
 
@@ -38,14 +39,18 @@ pub struct BucketStore {
 impl From<S3Config> for BucketStore {
     fn from(config: S3Config) -> Self {
         let timeouts = SharedTimeouts::default();
-        let sessions = Arc::new(Sessions::new(config.clone(), timeouts.clone()));
+        let sessions = Arc::new(Sessions::new(&config, &timeouts));
         Self { config, timeouts, sessions, check: None.into(), is_connected: false.into(), log: Default::default() }
     }
 }
 
 impl BucketStore {
-    async fn call<T, F: Future<Output = Result<T>>>(&self, request: impl Fn(Arc<Session>) -> F) -> Result<T> {
-        let result = self.sessions.call(request).await.inspect_err(|error| self.log.failed(error));
+    async fn call<T, F: Future<Output = Result<T>>>(
+        &self,
+        operation: Operation,
+        request: impl Fn(Arc<Session>) -> F,
+    ) -> Result<T> {
+        let result = self.sessions.call(operation, request).await.inspect_err(|error| self.log.failed(error));
         let was_connected = self.is_connected.swap(result.is_ok(), Ordering::Relaxed);
         if !was_connected
             && result.is_ok()
@@ -68,7 +73,7 @@ impl BucketStore {
 
         let sessions = Arc::clone(&self.sessions);
         let config = self.config.clone();
-        let run_check = async move { sessions.call(|session| preflight::check(session, &config)).await };
+        let run_check = async move { preflight::check(&sessions, &config).await };
         let check = CallScope::current().run(run_check).boxed().shared();
         tokio::spawn(check.clone());
         *current = Some(check.clone());
@@ -81,7 +86,7 @@ impl BucketStore {
 
     async fn get(&self, kind: Kind, path: Path) -> Result<Snapshot<String>> {
         let trace = Trace::default();
-        let object = self.call(|session| session.get(&path, &trace)).await?;
+        let object = self.call(Operation::Other, |session| session.get(&path, &trace)).await?;
         let decode = |content: &[u8]| layout::decode(&self.config.prefix, kind, &path, content);
         let stored = object.map(|object| Stored::new(object.e_tag, decode(&object.content)));
         Ok(Snapshot::new(trace.time()?, stored))
@@ -123,7 +128,7 @@ impl Store for BucketStore {
         let path = layout::path(&self.config.prefix, key);
         let trace = Trace::default();
         let put = |session: Arc<Session>| session.put(&path, previous.cloned(), layout::encode(record), &trace);
-        let Some(version) = self.call(put).await? else { return Ok(None) };
+        let Some(version) = self.call(Operation::WriteLock, put).await? else { return Ok(None) };
         let mut stored = Stored::new(version, Ok(record.clone()));
         if previous.is_none() {
             // The first grant counts from the time of this write, not from that of the preceding read. That read got a
@@ -140,7 +145,8 @@ impl Store for BucketStore {
         let mut records = Vec::new();
         let mut page_token = None;
         loop {
-            let mut page = self.call(|session| session.list(&prefix, page_token.clone(), &trace)).await?;
+            let mut page =
+                self.call(Operation::Other, |session| session.list(&prefix, page_token.clone(), &trace)).await?;
             page.result.objects.retain(|object| layout::needs_read(root, kind, object));
             let reads = stream::iter(page.result.objects).map(|object| self.get(kind, object.location));
             let snapshots: Vec<_> = reads.buffer_unordered(CONCURRENT_READS).try_collect().await?;
@@ -163,13 +169,14 @@ impl Store for BucketStore {
         let mut findings = Vec::new();
         // The preflight check skips the probe on Amazon S3, so run it here.
         if self.sessions.loaded().is_some_and(|session| session.is_amazon()) {
-            let probe = async |session| preflight::check_conditions(&session, &self.config, Trace::default()).await;
-            match self.call(probe).await {
+            let trace = Trace::default();
+            let probe = |session| preflight::check_conditions(session, &self.config, &trace);
+            match self.call(Operation::Other, probe).await {
                 Ok(found) => findings = found,
                 Err(error) => return vec![Finding::refused("bucket", error, "")],
             }
         }
-        let result = self.call(|session| preflight::race_creations(session, &self.config)).await;
+        let result = self.call(Operation::Other, |session| preflight::race_creations(session, &self.config)).await;
         if let Err(error) = result {
             findings.push(Finding::refused("creations", error, ""));
         }

@@ -5,6 +5,7 @@ use lock_lab::{MINIO_KEYS, Server, minio};
 use lock_matrix::interceptor::{self, Log, Request, response};
 use object_store::aws::{AwsAuthorizer, AwsCredential};
 use object_store::client::HttpRequest;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
@@ -24,10 +25,10 @@ pub(super) enum Client {
 }
 
 impl Client {
-    /// Writes an object, after `setup` has run in the same shell.
+    /// Writes an object, after `setup` has run in the same shell. `setup` may set the `OPTIONS` of lockctl's URL.
     pub(super) async fn write(self, home: &Home, setup: &str) -> Done {
         let command = match self {
-            Self::Lockctl => "lockctl run --url s3://shop/ci job true",
+            Self::Lockctl => "lockctl run --url s3://shop/ci$OPTIONS job true",
             Self::AwsCli => "AWS_MAX_ATTEMPTS=2 aws s3api put-object --bucket shop --key object",
         };
         home.run(&format!("{setup}\n{command}")).await
@@ -38,7 +39,7 @@ impl Client {
 pub(super) struct Keys {
     pub(super) id: String,
     secret: String,
-    token: String,
+    pub(super) token: String,
 }
 
 impl Keys {
@@ -50,6 +51,17 @@ impl Keys {
             "Expiration": expiry,
         });
         json.to_string()
+    }
+
+    /// Returns the settings of a profile with these keys.
+    pub(super) fn in_profile(&self) -> String {
+        let Self { id, secret, token } = self;
+        format!("aws_access_key_id = {id}\naws_secret_access_key = {secret}\naws_session_token = {token}")
+    }
+
+    pub(super) fn variables(&self) -> String {
+        let Self { id, secret, token } = self;
+        format!("export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY={secret} AWS_SESSION_TOKEN={token}")
     }
 
     fn xml(&self, action: &str) -> String {
@@ -70,20 +82,23 @@ pub(super) struct Aws {
     pub(super) issued: Keys,
     /// What the container's agent issues. They are valid too.
     pub(super) container: Keys,
+    /// Valid keys that may read the bucket, but not write.
+    pub(super) reader: Keys,
 }
 
 impl Aws {
     pub(super) async fn start() -> Self {
         let minio = Server::start(minio).await.unwrap();
-        let issued = temporary_keys(minio.address()).await;
-        let container = temporary_keys(minio.address()).await;
+        let issued = temporary_keys(minio.address(), r#""s3:*""#).await;
+        let container = temporary_keys(minio.address(), r#""s3:*""#).await;
+        let reader = temporary_keys(minio.address(), r#""s3:GetObject","s3:ListBucket""#).await;
         let rule = {
             let issued = issued.clone();
             let container = container.clone();
             move |request: &mut Request| simulate(request, &issued, &container)
         };
         let (address, log) = interceptor::start(minio.address(), rule).await;
-        Self { _minio: minio, address, log, issued, container }
+        Self { _minio: minio, address, log, issued, container, reader }
     }
 
     /// Returns the commands that direct all services here, and that make a container's role available.
@@ -149,9 +164,13 @@ fn simulate(request: &Request, issued: &Keys, container: &Keys) -> Option<String
     Some(response("200 X", &body))
 }
 
-async fn temporary_keys(minio: SocketAddr) -> Keys {
-    let body = "Action=AssumeRole&Version=2011-06-15";
-    let mut signed = HttpRequest::new(body.to_owned().into());
+/// Returns keys that may perform only these `actions`, which are JSON strings.
+async fn temporary_keys(minio: SocketAddr, actions: &str) -> Keys {
+    let statement = format!(r#"{{"Effect":"Allow","Action":[{actions}],"Resource":["arn:aws:s3:::*"]}}"#);
+    let policy = format!(r#"{{"Version":"2012-10-17","Statement":[{statement}]}}"#);
+    let body =
+        format!("Action=AssumeRole&Version=2011-06-15&Policy={}", utf8_percent_encode(&policy, NON_ALPHANUMERIC));
+    let mut signed = HttpRequest::new(body.clone().into());
     *signed.method_mut() = "POST".parse().unwrap();
     *signed.uri_mut() = format!("http://{minio}/").parse().unwrap();
     signed.headers_mut().insert("content-type", "application/x-www-form-urlencoded".parse().unwrap());
@@ -161,7 +180,7 @@ async fn temporary_keys(minio: SocketAddr) -> Keys {
     let headers = signed.headers().iter().map(|(name, value)| format!("{name}: {}\r\n", value.to_str().unwrap()));
     let head =
         format!("POST / HTTP/1.1\r\nHost: {minio}\r\nContent-Length: {}\r\n{}", body.len(), String::from_iter(headers));
-    let request = Request { head, body: body.into(), started: Instant::now() };
+    let request = Request { head, body, started: Instant::now() };
     let mut text = String::new();
     request.forward(minio).await.unwrap().read_to_string(&mut text).await.unwrap();
     let field =

@@ -74,6 +74,30 @@ pub(super) async fn a_proxy_leads_to_the_server(client: Client) {
     }
 }
 
+pub(super) async fn the_ca_bundle_applies_to_an_https_proxy(client: Client) {
+    let certificate = Certificate::for_names("IP:127.0.0.1").await;
+    let (minio, _, variables) = behind_proxy(&certificate).await;
+    let server = minio.addresses()[0];
+    let write = async |proxy_certificate: &Certificate, more: &str| {
+        let tunnel = Tunnel::with_tls(server, proxy_certificate.path(), proxy_certificate.key()).await;
+        let proxy = format!("HTTPS_PROXY={} OPTIONS=?proxy=true", tunnel.url());
+        let done =
+            client.write(&Home::new(), &format!("{variables} AWS_ENDPOINT_URL=https://{server} {proxy}; {more}")).await;
+        (done.status == Some(0), !tunnel.targets().is_empty())
+    };
+    let other = Certificate::for_names("IP:127.0.0.1").await;
+    assert_eq!(write(&certificate, "").await, (true, true));
+    assert_eq!(write(&other, "").await, (false, false));
+    if client == Client::Lockctl {
+        assert_eq!(
+            write(&certificate, r#"OPTIONS="$OPTIONS&ca=$AWS_CA_BUNDLE"; unset AWS_CA_BUNDLE"#).await,
+            (true, true)
+        );
+        assert_eq!(write(&other, &format!("export SSL_CERT_FILE={}", other.ca())).await, (true, true));
+        assert_eq!(write(&other, r#"OPTIONS="$OPTIONS&tls_verify=false""#).await, (false, false));
+    }
+}
+
 pub(super) async fn a_direct_connection_keeps_working_beside_a_proxy() {
     let certificate = Certificate::for_names("IP:127.0.0.1").await;
     let (minio, tunnel, variables) = behind_proxy(&certificate).await;

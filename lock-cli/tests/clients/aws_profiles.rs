@@ -11,10 +11,11 @@ use crate::support::service::{assert_failed, assert_ran};
 const PAST: &str = "2020-01-01T00:00:00Z";
 
 /// Returns a home with these files, in which a word in capitals stands for the settings of a source.
-fn home(aws: &Aws, config: &str, credentials: &str) -> Home {
+pub(super) fn home(aws: &Aws, config: &str, credentials: &str) -> Home {
     let (root_id, root_secret) = MINIO_KEYS;
     let expand = |text: &str| {
         text.replace("ROOT", &format!("aws_access_key_id = {root_id}\naws_secret_access_key = {root_secret}"))
+            .replace("READER", &aws.reader.in_profile())
             .replace("DECOY", "aws_access_key_id = decoy\naws_secret_access_key = s3cret")
             .replace("CHAINED", &format!("role_arn = {CHAINED_ROLE}\nexternal_id = outside"))
             .replace("REAL_ROLE", "role_arn = arn:aws:iam::123456789012:role/real")
@@ -71,6 +72,8 @@ pub(super) async fn each_source_has_its_place_in_the_order(client: Client) {
         ("mv .aws/config moved; export AWS_CONFIG_FILE='$HOME/moved'", "[default]\nROOT", "", root),
         (dev, "", "[DEFAULT]\nROOT\n[dev]", root),
         ("mv .aws/credentials .boto", "", "[Credentials]\nROOT", root),
+        ("mv .aws/credentials .boto; export BOTO_CONFIG=/dev/null", "", "[Credentials]\nROOT", container),
+        ("mv .aws/credentials moved; export BOTO_CONFIG=moved", "", "[Credentials]\nROOT", root),
         ("mv issued* '#1'", "[default]\ncredential_process = cat #1", "", issued),
         (
             &format!("{web}; unset AWS_WEB_IDENTITY_TOKEN_FILE"),
@@ -159,9 +162,10 @@ pub(super) async fn an_unsupported_source_is_named_and_a_supported_one_is_shown(
         ("[default]\nlogin_session = arn", 78, "has login_session"),
         ("[default]\nCHAINED\nsource_profile = b\n[profile b]\nSSO\nsso_session = work", 0, &*chained),
         ("[default]\nDECOY", 77, "from the profile \"default\": aws_access_key_id"),
-        ("", 0, "from the container's role"),
+        ("[default]", 0, "from the container's role"),
     ] {
-        let done = home(&aws, config, "").run(&format!("{}; lockctl doctor --url s3://shop/ci", aws.variables())).await;
+        let doctor = format!("{} AWS_PROFILE=default; lockctl doctor --url s3://shop/ci", aws.variables());
+        let done = home(&aws, config, "").run(&doctor).await;
         assert!(done.status == Some(status) && done.stdout.contains(message), "{config}: {done:?}");
     }
 }
@@ -179,4 +183,25 @@ pub(super) async fn a_holder_refreshes_the_keys_of_its_profile_and_keeps_its_ser
     assert_ran(&home.run(&script).await);
     let ids = Vec::from_iter(aws.signers().into_iter().map(|(id, _)| id));
     assert_eq!(ids, [aws.issued.id, aws.container.id]);
+}
+
+/// The keys expire after 20 s, so the holder reads the files again after 10 s.
+pub(super) async fn a_job_that_changes_its_profile_keeps_its_lock() {
+    let aws = Aws::start().await;
+    let other = Port::reserve().unwrap();
+    let job = async |name: &str, changed: &str| {
+        let home = home(&aws, "[default]\nPROCESS", "");
+        let expiry = humantime::format_rfc3339(Clock::wall() + Duration::from_secs(20));
+        home.write("issued keys", aws.issued.json(&expiry.to_string()));
+        home.write("changed", changed);
+        let command = "mv changed .aws/config; sleep 18; echo ran";
+        let run = format!("lockctl run --url s3://shop/ci --ttl 6s {name} -c '{command}'");
+        assert_ran(&home.run(&format!("{} AWS_PROFILE=default; {run}", aws.variables())).await);
+    };
+    let reader = format!("[default]\n{}", aws.reader.in_profile());
+    let elsewhere = format!("[default]\nendpoint_url = http://{}\n{}", other.address(), aws.container.in_profile());
+    tokio::join!(job("a", &reader), job("b", &elsewhere), job("c", ""), job("d", "invalid"));
+    let ids = Vec::from_iter(aws.signers().into_iter().map(|(id, _)| id));
+    assert!(ids.contains(&aws.reader.id), "the file was not read again");
+    assert!(!ids.contains(&aws.container.id), "the keys for another server were sent");
 }

@@ -73,6 +73,14 @@ pub(super) async fn each_shape_gives_the_identity_that_kubectl_has(cluster: &Kub
     }
 }
 
+pub(super) async fn an_authority_is_not_ignored_beside_insecure_skip_tls_verify(cluster: &Kubernetes) {
+    let server = format!("server: 'https://{}', insecure-skip-tls-verify: true", cluster.api_server.address());
+    let home = home(cluster, &server, "token: TOKEN");
+    assert_failed(&home.run("kubectl get --raw /readyz").await, 1, "insecure flag is not allowed");
+    assert_failed(&home.run(RUN).await, 78, "has both a certificate-authority and insecure-skip-tls-verify");
+    assert_ran(&home.run(&format!("sed -i 's/certificate-authority: ca.pem,//' .kube/config; {RUN}")).await);
+}
+
 pub(super) async fn a_context_may_have_an_at_sign(cluster: &Kubernetes) {
     let home = home(cluster, &format!("server: 'https://{}'", cluster.api_server.address()), "token: TOKEN");
     let url = "export LOCK_URL=kubernetes://default?context=kubernetes-admin@kubernetes";

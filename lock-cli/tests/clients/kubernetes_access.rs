@@ -1,4 +1,5 @@
 use lock_lab::{Kubernetes, Port};
+use serde_json::Value;
 
 use super::kubeconfigs::{RUN, home};
 use super::tunnel::Tunnel;
@@ -7,6 +8,12 @@ use crate::support::done;
 use crate::support::service::{assert_failed, assert_ran};
 
 const KUBECTL: &str = "kubectl get --raw /readyz";
+
+/// The end of a credential plugin.
+const PRINT_CREDENTIAL: &str = r#"
+    printf '{"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", '
+    printf '"status": {"token": "%s"}}' "$(cat .kube/admin.token)"
+"#;
 
 pub(super) async fn each_proxy_setting_leads_to_the_server(cluster: &Kubernetes) {
     let server = cluster.api_server.address();
@@ -19,6 +26,18 @@ pub(super) async fn each_proxy_setting_leads_to_the_server(cluster: &Kubernetes)
             assert_eq!((done.status, tunnel.was_used()), (Some(0), uses_proxy), "{proxy}, {command}: {done:?}");
         }
     }
+    let with_tls = Tunnel::with_tls(server, cluster.file("cert.pem"), cluster.file("key.pem")).await;
+    let plugin = "exec: {apiVersion: client.authentication.k8s.io/v1, command: sh, args: [plugin], \
+                  interactiveMode: Never, provideClusterInfo: true}";
+    let proxied = home(cluster, &format!("server: 'https://{server}', proxy-url: '{}'", with_tls.url()), plugin);
+    proxied.write("plugin", format!("printenv KUBERNETES_EXEC_INFO >info\n{PRINT_CREDENTIAL}"));
+    for command in [KUBECTL, RUN] {
+        let done = proxied.run(&format!("rm -f info; {command}")).await;
+        assert_eq!((done.status, with_tls.was_used()), (Some(0), true), "{command}: {done:?}");
+        let info: Value = proxied.read("info").parse().unwrap();
+        assert_eq!(info["spec"]["cluster"]["proxy-url"], with_tls.url(), "{command}");
+    }
+
     let loopback = home(cluster, &format!("server: 'https://{}'", closed.address()), "token: TOKEN");
     for command in [KUBECTL, RUN] {
         let done = loopback.run(&format!("HTTPS_PROXY={} {command}", tunnel.url())).await;
@@ -58,10 +77,8 @@ pub(super) async fn a_slow_sign_in_runs_once(cluster: &Kubernetes) {
             case $KUBERNETES_EXEC_INFO in *'"interactive":true'*) read -r code; esac
             echo "code $code" >>runs
             sleep 9
-            printf '{"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", '
-            printf '"status": {"token": "%s"}}' "$(cat .kube/admin.token)"
         "#;
-        home.write("plugin", plugin);
+        home.write("plugin", [plugin, PRINT_CREDENTIAL].concat());
         let done = home.run(command).await;
         assert_eq!(done.status, Some(0), "{command}: {done:?}");
         home.read("runs")

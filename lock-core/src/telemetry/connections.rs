@@ -61,6 +61,13 @@ impl ConnectionLog {
         }
     }
 
+    /// Logs that the default profile of a cloud provider does not work, so that the platform's role is used instead.
+    pub fn profile_skipped(&self, error: &Error) {
+        if let Some(suppressed) = self.failures.admit() {
+            log_event!(WARN, "lock.profile_skipped", %error, suppressed, "using the platform's role");
+        }
+    }
+
     /// Logs that a session could not be resumed after its connection to `server` failed.
     pub fn session_lost(&self, server: &str, error: &Error) {
         if let Some(suppressed) = self.lost_sessions.admit() {

@@ -10,6 +10,7 @@ use lock_net::http::Endpoint;
 const FILE_REFRESH: Duration = Duration::from_secs(60);
 
 /// An API server, and the current credentials for it.
+#[derive(Clone)]
 pub(crate) struct Access {
     pub(crate) server: Endpoint,
     pub(crate) proxy_url: Option<Secret>,
@@ -22,6 +23,7 @@ pub(crate) struct Access {
 }
 
 /// The value of the `Authorization` header.
+#[derive(Clone)]
 pub(crate) enum Authorization {
     Bearer(Secret),
     /// The user and the password, in base64.
@@ -34,7 +36,7 @@ impl Access {
             server,
             proxy_url: None,
             tls: Tls::new(),
-            certificates: Certificates { ca: None, identity: None },
+            certificates: Certificates::default(),
             authorization: None,
             impersonation: Vec::new(),
             refresh_after: FILE_REFRESH,

@@ -4,41 +4,31 @@ use std::path::{self, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use lock_core::internal::{excerpt, truncate};
-use lock_core::{Password, Result, Secret, read_files};
+use lock_core::{Password, Result, Secret};
 use lock_net::Pem;
-use lock_net::http::{Endpoint, Programs};
+use lock_net::http::Endpoint;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::cluster_access::{Access, Authorization, invalid};
 use super::kubeconfig_section::Section;
 use super::plugin::Plugin;
+use super::settings::{Issuer, Settings};
 
-/// A context of the kubeconfig. If it has a credential plugin, `access` still lacks the plugin's credentials.
-struct Context {
-    name: String,
-    access: Access,
-    plugin: Option<Plugin>,
+pub(super) struct Context {
+    pub(super) name: String,
+    pub(super) settings: Settings,
 }
 
-/// Returns the name of the context, and its configuration.
-pub(super) async fn load(
-    files: Vec<PathBuf>,
-    context: Option<String>,
-    programs: &Programs,
-) -> Result<(String, Access)> {
-    let read_context = move || select(&read_all(files)?, context);
-    let Context { name, mut access, plugin } = read_files(read_context).await?;
-    if let Some(plugin) = plugin {
-        plugin.authenticate(&mut access, programs).await?;
-    }
-    Ok((name, access))
+/// Reads the context with this name, or else the current one. This may block.
+pub(super) fn read(files: Vec<PathBuf>, context: Option<String>) -> Result<Context> {
+    select(&read_all(files)?, context)
 }
 
 /// Returns the configuration of the current context in `text`, without running its credential plugin.
 #[cfg(feature = "_fuzzing")]
 pub(crate) fn parse(file: PathBuf, text: &str) -> Result<Access> {
-    Ok(select(&[Section::parse(file, text)?], None)?.access)
+    Ok(select(&[Section::parse(file, text)?], None)?.settings.access)
 }
 
 /// Returns the absolute paths of the files that kubectl would read.
@@ -79,13 +69,20 @@ fn select(files: &[Section], name: Option<String>) -> Result<Context> {
     }
     // Like kubectl, send no credentials to a server without TLS, such as `kubectl proxy`.
     if !access.server.has_tls {
-        return Ok(Context { name, access, plugin: None });
+        return Ok(Context { name, settings: Settings { access, issuer: None } });
     }
 
     if let Some(server_name) = cluster.text("tls-server-name") {
         access.tls = access.tls.with_server_name(server_name);
     }
     if cluster.fields["insecure-skip-tls-verify"] == true {
+        // kubectl refuses this too.
+        if cluster.text("certificate-authority").or(cluster.text("certificate-authority-data")).is_some() {
+            return Err(invalid(
+                "the kubeconfig's cluster has both a certificate-authority and insecure-skip-tls-verify; remove \
+                 insecure-skip-tls-verify to verify the server, or the authority to accept any certificate",
+            ));
+        }
         access.tls = access.tls.without_verification();
     }
     let user = user_lookup?;
@@ -93,11 +90,15 @@ fn select(files: &[Section], name: Option<String>) -> Result<Context> {
     access.certificates.identity = identity(&user)?;
     access.authorization = authorization(&user)?;
 
-    let mut plugin = None;
-    if user.has("exec") && !access.has_credentials() {
-        plugin = Some(Plugin::new(&user.fields["exec"], &user.file, cluster_info(&cluster, &access))?);
-    }
-    Ok(Context { name, access, plugin })
+    let issuer = if let Some(file) = user.path("tokenFile") {
+        Some(Issuer::Token(Password::InFile(file)))
+    } else if user.has("exec") && !access.has_credentials() {
+        let plugin = Plugin::new(&user.fields["exec"], &user.file, cluster_info(&cluster, &access))?;
+        Some(Issuer::Plugin(Box::new(plugin)))
+    } else {
+        None
+    };
+    Ok(Context { name, settings: Settings { access, issuer } })
 }
 
 fn server(cluster: &Section) -> Result<Endpoint> {
@@ -115,33 +116,24 @@ fn identity(user: &Section) -> Result<Option<(Pem, Pem)>> {
     Ok(Some((certificate, key)))
 }
 
+/// Returns the credentials in the kubeconfig itself. In order of priority, they come from `token`, the `auth-provider`
+/// or `username`. A `tokenFile` overrides them all, and only `token` replaces an unreadable one.
 fn authorization(user: &Section) -> Result<Option<Authorization>> {
-    if let Some(token) = bearer_token(user)? {
+    if user.has("token") && user.text("token").is_none() {
+        return Err(invalid("invalid token in the kubeconfig: expected a string in quotes"));
+    }
+    if let Some(token) = user.text("token") {
+        return Ok(Some(Authorization::Bearer(Secret::new(token))));
+    }
+    if user.path("tokenFile").is_some() {
+        return Ok(None);
+    }
+    if let Some(token) = provider_token(&user.fields["auth-provider"])? {
         return Ok(Some(Authorization::Bearer(token)));
     }
     let Some(name) = user.text("username") else { return Ok(None) };
     let pair = format!("{name}:{}", user.text("password").unwrap_or_default());
     Ok(Some(Authorization::Basic(Secret::new(BASE64_STANDARD.encode(pair)))))
-}
-
-/// Returns the user's bearer token. In order of priority, it comes from `tokenFile`, `token` or the `auth-provider`.
-fn bearer_token(user: &Section) -> Result<Option<Secret>> {
-    if user.has("token") && user.text("token").is_none() {
-        return Err(invalid("invalid token in the kubeconfig: expected a string in quotes"));
-    }
-    let inline_token = user.text("token");
-    if let Some(file) = user.path("tokenFile") {
-        match Password::InFile(file).read() {
-            Ok(token) => return Ok(Some(token)),
-            Err(error) if inline_token.is_none() => return Err(error),
-            // The file is unreadable, so fall back to the inline token.
-            Err(_) => {}
-        }
-    }
-    match inline_token {
-        Some(token) => Ok(Some(Secret::new(token))),
-        None => provider_token(&user.fields["auth-provider"]),
-    }
 }
 
 /// Returns the token of an `auth-provider`. The only provider that kubectl still supports is `oidc`, which keeps its
@@ -198,6 +190,8 @@ fn cluster_info(cluster: &Section, access: &Access) -> Value {
         "tls-server-name": access.tls.server_name(),
         "insecure-skip-tls-verify": !access.tls.verifies_server(),
         "certificate-authority-data": ca,
+        "proxy-url": cluster.text("proxy-url"),
+        "disable-compression": cluster.fields["disable-compression"] == true,
         "config": cluster.entry("extension", "client.authentication.k8s.io/exec").map(|extension| extension.fields),
     })
 }

@@ -17,7 +17,7 @@ use super::cluster_access::{Access, Authorization, invalid};
 /// with 401.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(60 * 60);
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Plugin {
     api_version: String,
@@ -30,7 +30,7 @@ pub(super) struct Plugin {
     cluster: Option<Value>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 struct Variable {
     name: String,
     value: Option<String>,

@@ -5,8 +5,9 @@ use lock_core::{Address, Password, ResolvedOptions, Result, Tls, read_files};
 use lock_net::Certificates;
 use lock_net::http::{Endpoint, Programs};
 
-use super::cluster_access::{Access, Authorization, invalid};
-use super::kubeconfig;
+use super::cluster_access::{Access, invalid};
+use super::kubeconfig::{self, Context};
+use super::settings::{Issuer, Settings};
 
 const POD_CA: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 const POD_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
@@ -45,25 +46,30 @@ impl Source {
         }
     }
 
-    /// Reads the current credentials. The first successful call pins the kubeconfig files and the context, and later
-    /// calls reuse them.
-    pub(crate) async fn load(&mut self, programs: &Programs) -> Result<Access> {
+    /// Reads the settings, unless there are `earlier` ones, and gets the current credentials for them. The first
+    /// successful call pins the kubeconfig files and the context, and later calls reuse them.
+    pub(crate) async fn load(&mut self, earlier: Option<&Settings>, programs: &Programs) -> Result<(Settings, Access)> {
+        if let Some(settings) = earlier {
+            return authenticated(settings.clone(), programs).await;
+        }
         match self.clone() {
-            Self::Url { server, security } => read(server, security.tls, security.token).await,
+            Self::Url { server, security } => read(server, security, programs).await,
             Self::Pod(Security { tls, token }) => {
                 let tls = if tls.ca().is_some() { tls } else { tls.with_ca(POD_CA) };
                 let token = token.unwrap_or_else(|| Password::InFile(POD_TOKEN.into()));
-                let access = read(pod_server()?, tls, Some(token)).await;
-                access
+                let loaded = read(pod_server()?, Security { tls, token: Some(token) }, programs).await;
+                loaded
                     .map_err(|error| error.in_context("the pod has no credentials (see automountServiceAccountToken)"))
             }
             Self::Kubeconfig { mut files, context } => {
                 if files.is_empty() {
                     files = read_files(kubeconfig::default_files).await?;
                 }
-                let (context, access) = kubeconfig::load(files.clone(), context, programs).await?;
-                *self = Self::Kubeconfig { files, context: Some(context) };
-                Ok(access)
+                let paths = files.clone();
+                let Context { name, settings } = read_files(move || kubeconfig::read(paths, context)).await?;
+                let loaded = authenticated(settings, programs).await?;
+                *self = Self::Kubeconfig { files, context: Some(name) };
+                Ok(loaded)
             }
         }
     }
@@ -116,17 +122,14 @@ fn pod_server() -> Result<Endpoint> {
     format!("https://{}", Address { host, port }).parse()
 }
 
-async fn read(server: Endpoint, tls: Tls, token: Option<Password>) -> Result<Access> {
-    let token = match token {
-        Some(Password::Provider(provider)) => Some(Password::Given(provider.fetch().await?.password)),
-        token => token,
-    };
-    read_files(move || {
-        let authorization = match token {
-            Some(token) => Some(Authorization::Bearer(token.read()?)),
-            None => None,
-        };
-        Ok(Access { certificates: Certificates::read(&tls)?, tls, authorization, ..Access::anonymous(server) })
-    })
-    .await
+async fn read(server: Endpoint, security: Security, programs: &Programs) -> Result<(Settings, Access)> {
+    let Security { tls, token } = security;
+    let read_access = move || Ok(Access { certificates: Certificates::read(&tls)?, tls, ..Access::anonymous(server) });
+    let settings = Settings { access: read_files(read_access).await?, issuer: token.map(Issuer::Token) };
+    authenticated(settings, programs).await
+}
+
+async fn authenticated(settings: Settings, programs: &Programs) -> Result<(Settings, Access)> {
+    let access = settings.authenticate(programs).await?;
+    Ok((settings, access))
 }

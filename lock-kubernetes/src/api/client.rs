@@ -127,7 +127,7 @@ impl ApiClient {
         };
         let found = format!("the API server is {}{}", session.pool.endpoint().address, session.pool.describe_route());
         let mut findings = vec![Finding::good("connection", found)];
-        findings.extend(verification_warning(Some(&session.settings)));
+        findings.extend(verification_warning(Some(&session.tls)));
         findings
     }
 
@@ -149,7 +149,11 @@ impl ApiClient {
     /// is starting.
     pub(crate) async fn send_authenticated(&self, request: &Request) -> Result<Response> {
         match &self.sender {
-            Sender::BuiltIn(rotation) => rotation.call(|session| self.send_built_in(session, request)).await,
+            Sender::BuiltIn(rotation) => {
+                rotation
+                    .call(request.operation(), |session| self.send_built_in(session, request), Response::verdict)
+                    .await
+            }
             Sender::External(client) => {
                 let response =
                     client.send(request, &self.timeouts).await.inspect_err(|error| self.record_failure(error))?;

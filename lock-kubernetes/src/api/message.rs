@@ -5,7 +5,7 @@ use hyper::header::{ACCEPT, CONTENT_TYPE, DATE};
 use hyper::{HeaderMap, Method, StatusCode};
 use lock_core::internal::{truncate, with_causes};
 use lock_core::{Error, ErrorKind, Result};
-use lock_net::http::retry_after;
+use lock_net::http::{Operation, Verdict, retry_after};
 use lock_record::ServerTime;
 use serde_json::Value;
 
@@ -32,6 +32,12 @@ impl Request {
 
     pub(super) fn is_read(&self) -> bool {
         self.method == Method::GET
+    }
+
+    pub(super) fn operation(&self) -> Operation {
+        // A dry run and a review of permissions change nothing.
+        let changes_lease = !self.is_read() && self.path.contains("/leases") && !self.path.contains("dryRun");
+        if changes_lease { Operation::WriteLock } else { Operation::Other }
     }
 
     /// Builds the HTTP request. `base` is the path of the server's URL, and is prepended to the request's path.
@@ -83,6 +89,14 @@ impl Response {
     pub(crate) fn lacks_permission(&self) -> bool {
         let is_from_rbac = self.body["message"].as_str().is_some_and(|text| text.contains(" cannot "));
         self.status == StatusCode::FORBIDDEN && is_from_rbac
+    }
+
+    pub(super) fn verdict(&self) -> Verdict {
+        match self.status {
+            StatusCode::FORBIDDEN => Verdict::Denied,
+            status if status.is_success() || self.is_conflict() => Verdict::Accepted,
+            _ => Verdict::Unknown,
+        }
     }
 
     pub(crate) fn is_terminating(&self) -> bool {

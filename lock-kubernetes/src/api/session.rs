@@ -12,7 +12,7 @@ use lock_net::{SharedTimeouts, TlsClient};
 use serde_json::Value;
 
 use super::message::{Request, Response};
-use crate::access::{Access, Authorization, Source};
+use crate::access::{Access, Authorization, Settings, Source};
 
 pub(super) struct SessionSource {
     pub(super) source: Source,
@@ -26,11 +26,12 @@ impl SessionSource {
     fn route(&self, access: &Access) -> Result<Route> {
         let host = &access.server.address.host;
         let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+        let router = self.router.trusting(access.certificates.ca.clone());
         match &access.proxy_url {
-            Some(url) => self.router.route_through(url, "proxy-url in the kubeconfig"),
+            Some(url) => router.route_through(url, "proxy-url in the kubeconfig"),
             // Like kubectl, ignore `HTTPS_PROXY` for a loopback address.
-            None if is_loopback => Ok(self.router.direct()),
-            None => self.router.route(&access.server),
+            None if is_loopback => Ok(router.direct()),
+            None => router.route(&access.server),
         }
     }
 }
@@ -38,8 +39,13 @@ impl SessionSource {
 impl Load for SessionSource {
     type Session = Session;
 
-    async fn load(&mut self, timeouts: &SharedTimeouts, programs: &Programs) -> Result<(Session, Duration)> {
-        let access = self.source.load(programs).await?;
+    async fn load(
+        &mut self,
+        earlier: Option<&Session>,
+        timeouts: &SharedTimeouts,
+        programs: &Programs,
+    ) -> Result<(Session, Duration)> {
+        let (settings, access) = self.source.load(earlier.map(|session| &session.settings), programs).await?;
         let has_server_changed = self.server.as_ref().is_some_and(|server| *server != access.server);
         if has_server_changed {
             let message = "the configuration now names another API server than it did when this client (or the \
@@ -50,7 +56,7 @@ impl Load for SessionSource {
         let refresh_after = access.refresh_after;
         let route = self.route(&access)?;
         let timeouts = timeouts.clone();
-        let session = read_files(move || Session::new(access, route, resolved, timeouts)).await?;
+        let session = read_files(move || Session::new(settings, access, route, resolved, timeouts)).await?;
         self.server = Some(session.pool.endpoint().clone());
         Ok((session, refresh_after))
     }
@@ -62,7 +68,8 @@ impl Load for SessionSource {
 
 pub(super) struct Session {
     pub(super) pool: Pool,
-    pub(super) settings: Tls,
+    pub(super) tls: Tls,
+    settings: Settings,
     pub(super) resolved: ResolvedOptions,
     /// The headers that identify the user.
     headers: HeaderMap,
@@ -72,20 +79,26 @@ pub(super) struct Session {
 
 impl Session {
     /// Creates a session. This may block the thread while it reads the system's trust store.
-    fn new(access: Access, route: Route, resolved: ResolvedOptions, timeouts: SharedTimeouts) -> Result<Self> {
-        let Access { server, tls: settings, certificates, authorization, impersonation, .. } = access;
+    fn new(
+        settings: Settings,
+        access: Access,
+        route: Route,
+        resolved: ResolvedOptions,
+        timeouts: SharedTimeouts,
+    ) -> Result<Self> {
+        let Access { server, tls, certificates, authorization, impersonation, .. } = access;
         let mut headers = impersonation_headers(impersonation)?;
         let secret = match &authorization {
             Some(authorization) => Some(add_authorization(&mut headers, authorization)?),
             None => None,
         };
-        let tls = if server.has_tls {
-            Some(TlsClient::from_certificates(&settings, &server.address.host, certificates)?)
+        let client = if server.has_tls {
+            Some(TlsClient::from_certificates(&tls, &server.address.host, certificates)?)
         } else {
             None
         };
-        let pool = Pool::new(server, tls, timeouts).with_route(route);
-        Ok(Self { pool, settings, resolved, headers, secret })
+        let pool = Pool::new(server, client, timeouts).with_route(route);
+        Ok(Self { pool, tls, settings, resolved, headers, secret })
     }
 
     pub(super) fn encode(&self, request: &Request) -> Result<hyper::Request<Bytes>> {

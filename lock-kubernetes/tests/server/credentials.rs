@@ -59,6 +59,38 @@ pub(crate) async fn a_rotated_token_is_used_once_the_old_one_is_rejected() {
     assert_ne!(backend.extend(&claim).await.unwrap(), Extension::Lost);
 }
 
+pub(crate) async fn a_plugin_outlasts_the_removal_or_the_replacement_of_its_kubeconfig() {
+    let check = async |name: &str, is_removed: bool| {
+        let namespace = Namespace::new(name).await;
+        let cluster = &namespace.cluster;
+        let token = cluster.file(&format!("{name}.token"));
+        let script = r#"printf '{"status": {"token": "%s"}}' "$(cat "$0")""#;
+        let exec =
+            json!({ "apiVersion": "client.authentication.k8s.io/v1", "command": "sh", "args": ["-c", script, token] });
+        let backend = with_kubeconfig(&namespace, |config| config["users"][0]["user"] = json!({ "exec": exec }));
+        let mut claim = claim("a");
+        acquires(&backend, &mut claim).await;
+
+        if is_removed {
+            fs::remove_file(cluster.file(&format!("{name}.kubeconfig"))).unwrap();
+        } else {
+            cluster.kubectl(&format!("-n {name} create serviceaccount stranger"), "");
+            let stranger = json!({ "token": cluster.kubectl(&format!("-n {name} create token stranger"), "") });
+            with_kubeconfig(&namespace, |config| config["users"][0]["user"] = stranger);
+        }
+        let with_old_token = namespace.backend();
+        with_old_token.inspect(&claim.name).await.unwrap();
+        cluster.kubectl(&format!("-n {name} delete serviceaccount locks"), "");
+        // The server caches an accepted token for 10 s.
+        until(async || with_old_token.inspect(&claim.name).await.is_err()).await;
+
+        cluster.kubectl(&format!("-n {name} create serviceaccount locks"), "");
+        fs::write(token, cluster.kubectl(&format!("-n {name} create token locks"), "")).unwrap();
+        assert_ne!(backend.extend(&claim).await.unwrap(), Extension::Lost);
+    };
+    tokio::join!(check("removed", true), check("replaced", false));
+}
+
 pub(crate) async fn a_token_file_is_reread_before_the_old_token_is_rejected() {
     let namespace = Namespace::with_role("reread", &documented_role().replace("list, ", "")).await;
     let backend = namespace.backend();

@@ -30,6 +30,7 @@ fn main() -> ExitCode {
         client_go::a_cleared_identity_frees_no_lock_and_is_restored,
         credentials::the_setters_replace_the_urls_tls_and_login,
         credentials::a_rotated_token_is_used_once_the_old_one_is_rejected,
+        credentials::a_plugin_outlasts_the_removal_or_the_replacement_of_its_kubeconfig,
         credentials::a_kubeconfig_or_its_plugin_can_supply_a_certificate,
         credentials::a_client_stays_with_its_cluster_when_the_kubeconfig_changes,
         errors::a_missing_namespace_is_neither_a_free_lock_nor_a_watermark_of_0,

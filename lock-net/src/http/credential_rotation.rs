@@ -1,58 +1,37 @@
-//! Reloads the credentials of an HTTP client, on a schedule and after the server has rejected them.
-use std::error::Error as _;
+//! Chooses the credentials for each request of an HTTP client.
+//!
+//! Credentials are reloaded on a schedule, and after the server has rejected them. The new ones are tried first, but
+//! they may not work yet, or may belong to another identity. So the client keeps the *proven* session, which has last
+//! written a lock, until another session has written one. It can also renew that session when its credentials expire,
+//! even if the files that described it are gone.
 use std::fmt;
 use std::io::{self, IsTerminal};
-use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use lock_core::internal::lock;
+use lock_core::internal::{ConnectionLog, lock};
 use lock_core::{Error, ErrorKind, Result, report_progress};
 use tokio::time::Instant;
 
-use super::credential_program::Programs;
+use super::credential_loader::{Cached, Load, Loader, OnSlowProgram};
+use super::verdict::{Operation, Unauthenticated, Verdict};
 use crate::timeouts::SharedTimeouts;
-
-/// Requests that are rejected within this time share one reload. If the reloaded credentials are rejected too, calls
-/// fail for this long without sending a request.
-const RESULT_REUSE: Duration = Duration::from_secs(1);
 
 /// The shortest time between scheduled reloads. Until a reload succeeds, the old credentials stay in use.
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 
+/// How long the client stays with earlier credentials before it tries the source again.
+const FALLBACK_INTERVAL: Duration = Duration::from_secs(60);
+
 /// How long a rejection is attributed to a rotation of the credentials.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
-/// A source of credentials.
-pub trait Load: Send + 'static {
-    /// A client that uses one set of credentials.
-    type Session: Send + Sync;
-
-    /// Returns a new session, and how long to use it before it is replaced.
-    fn load(
-        &mut self,
-        timeouts: &SharedTimeouts,
-        programs: &Programs,
-    ) -> impl Future<Output = Result<(Self::Session, Duration)>> + Send;
-
-    /// Closes the idle connections of a session that is only kept as a fallback.
-    fn close_idle(session: &Self::Session);
-}
-
-/// Marks an error as a rejection of the credentials, so that the request may succeed with other credentials. It is
-/// attached as the error's source.
-#[derive(Debug, Default, thiserror::Error)]
-#[error("rejected the credentials")]
-#[non_exhaustive]
-pub struct Unauthenticated;
-
 /// Keeps credentials current. They are reloaded in the background, so that a slow source delays no extension.
 pub struct Rotation<L: Load> {
-    timeouts: SharedTimeouts,
-    programs: Programs,
+    loader: Loader<L>,
     current: Mutex<Option<Current<L::Session>>>,
-    loader: tokio::sync::Mutex<Loader<L, L::Session>>,
+    /// The last session that has written a lock. Until one has, it is the first session that the server has accepted.
+    proven: Mutex<Option<Arc<L::Session>>>,
     /// The last two sessions whose requests have succeeded, newest first. Two are kept because one successful response
     /// does not prove that the newest credentials work everywhere. That response may have come from a gateway, or from
     /// the only server that knows the new credentials so far.
@@ -60,6 +39,7 @@ pub struct Rotation<L: Load> {
     rejected_since: Mutex<Option<Instant>>,
     /// The error of the last call whose credentials were all rejected.
     last_rejection: Mutex<Option<Cached<Error>>>,
+    log: ConnectionLog,
 }
 
 /// The session that new requests use.
@@ -68,46 +48,24 @@ struct Current<S> {
     reload_at: Instant,
 }
 
-struct Loader<L, S> {
-    source: L,
-    last: Option<Cached<Result<Arc<S>>>>,
-}
-
-/// A result that is reused for [`RESULT_REUSE`].
-struct Cached<T> {
-    value: T,
-    created: Instant,
-}
-
-impl<T> Cached<T> {
-    fn new(value: T) -> Self {
-        Self { value, created: Instant::now() }
-    }
-
-    fn is_fresh(&self) -> bool {
-        self.created.elapsed() < RESULT_REUSE
-    }
-}
-
-/// What to do if `connect_timeout` elapses while a credential program is running.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum OnSlowProgram {
-    RestartTimeout,
-    Fail,
+/// A request that was sent with one session.
+struct Attempt<S, T> {
+    session: Arc<S>,
+    result: Result<T>,
+    verdict: Verdict,
 }
 
 impl<L: Load> Rotation<L> {
     /// Creates a rotation that loads the credentials on first use.
     pub fn new(source: L, timeouts: SharedTimeouts) -> Arc<Self> {
-        let loader = Loader { source, last: None }.into();
         Arc::new(Self {
-            timeouts,
-            programs: Programs::default(),
+            loader: Loader::new(source, timeouts),
             current: Mutex::default(),
-            loader,
+            proven: Mutex::default(),
             accepted: Mutex::default(),
-            rejected_since: None.into(),
+            rejected_since: Mutex::default(),
             last_rejection: Mutex::default(),
+            log: ConnectionLog::default(),
         })
     }
 
@@ -125,72 +83,139 @@ impl<L: Load> Rotation<L> {
         if let Some(Current { session, reload_at }) = &mut *lock(&self.current) {
             if Instant::now() >= *reload_at {
                 *reload_at = Instant::now() + MIN_INTERVAL;
-                tokio::spawn(Arc::clone(self).load_once());
+                tokio::spawn(Arc::clone(self).reload_on_schedule());
             }
             return Ok(Arc::clone(session));
         }
-        self.reload().await
+        self.reload(None).await
     }
 
-    /// Sends a request with the current credentials.
-    ///
-    /// If the request fails with [`Unauthenticated`], resends it with the last accepted credentials, in case the source
-    /// has rotated the credentials before the server has. If those are rejected too, reloads the credentials and sends
-    /// the request once more.
+    /// Sends a request with the current credentials. If the server refuses them, resends it with others. `judge`
+    /// returns the verdict in a response that `request` does not convert to an error.
     ///
     /// # Errors
     ///
     /// The error of the source or the request, or `Unavailable` while a rotation may be in progress.
-    pub async fn call<T, F>(self: &Arc<Self>, request: impl Fn(Arc<L::Session>) -> F) -> Result<T>
+    pub async fn call<T, F>(
+        self: &Arc<Self>,
+        operation: Operation,
+        request: impl Fn(Arc<L::Session>) -> F,
+        judge: fn(&T) -> Verdict,
+    ) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
-        if let Some(rejection) = &*lock(&self.last_rejection)
-            && rejection.is_fresh()
-        {
-            return Err(rejection.value.clone());
+        if let Some(rejection) = lock(&self.last_rejection).as_ref().and_then(Cached::if_fresh) {
+            return Err(rejection);
         }
 
-        let mut session = self.session().await?;
-        let mut result = request(Arc::clone(&session)).await;
-        if result.as_ref().is_err_and(is_unauthenticated)
-            && let Some(fallback) = self.last_accepted_except(&session)
-        {
-            session = fallback;
-            self.set_current(&session, MIN_INTERVAL);
-            result = request(Arc::clone(&session)).await;
-        }
-        if result.as_ref().is_err_and(is_unauthenticated) {
-            session = self.reload().await.map_err(|error| self.record_rejection(error))?;
-            result = request(Arc::clone(&session)).await;
-        }
-
-        match result {
-            Ok(response) => {
-                self.accept(session);
-                Ok(response)
+        let send = |session: Arc<L::Session>| {
+            // The future of a request is large, and several copies of it would overflow the stack of a debug build.
+            let response = Box::pin(request(Arc::clone(&session)));
+            async move {
+                let result = response.await;
+                let verdict = result.as_ref().map_or_else(|error| Verdict::of(error, operation), judge);
+                Attempt { session, result, verdict }
             }
-            Err(error) if is_unauthenticated(&error) => Err(self.record_rejection(error)),
-            Err(error) => Err(error),
+        };
+        let mut attempt = send(self.session().await?).await;
+        if attempt.verdict.is_refusal() {
+            attempt = self.resend(attempt, send).await;
         }
+
+        match attempt.verdict {
+            Verdict::Accepted => self.accept(attempt.session, operation),
+            Verdict::Unauthenticated => return attempt.result.map_err(|error| self.record_rejection(error)),
+            Verdict::Denied | Verdict::Unknown => {}
+        }
+        attempt.result
+    }
+
+    /// Resends a refused request until the server does not refuse it: with the sessions that have worked before, with
+    /// reloaded credentials if the current ones are invalid, and with renewed ones if the proven ones are invalid.
+    async fn resend<T, F: Future<Output = Attempt<L::Session, T>>>(
+        self: &Arc<Self>,
+        mut refused: Attempt<L::Session, T>,
+        send: impl Fn(Arc<L::Session>) -> F,
+    ) -> Attempt<L::Session, T> {
+        let proven = lock(&self.proven).clone();
+        let is_proven = |session: &Arc<L::Session>| proven.as_ref().is_some_and(|it| Arc::ptr_eq(it, session));
+        let mut needs_renewal = is_proven(&refused.session);
+        if needs_renewal && refused.verdict == Verdict::Denied {
+            // The credentials have not changed, so the request lacks a permission.
+            return refused;
+        }
+
+        for session in self.earlier_sessions(&refused.session) {
+            let attempt = send(session).await;
+            if attempt.verdict == Verdict::Accepted {
+                self.set_current(&attempt.session, FALLBACK_INTERVAL);
+                self.log_fallback(&refused.result);
+            }
+            if !attempt.verdict.is_refusal() {
+                return attempt;
+            }
+            needs_renewal |= is_proven(&attempt.session) && attempt.verdict == Verdict::Unauthenticated;
+        }
+
+        if refused.verdict == Verdict::Unauthenticated {
+            match self.reload(None).await {
+                Ok(session) => refused = send(session).await,
+                Err(error) => refused.result = Err(error),
+            }
+        }
+
+        if needs_renewal
+            && refused.verdict.is_refusal()
+            && let Ok(renewed) = self.reload(proven.clone()).await
+        {
+            *lock(&self.proven) = Some(Arc::clone(&renewed));
+            let attempt = send(renewed).await;
+            if attempt.verdict == Verdict::Accepted {
+                self.log_fallback(&refused.result);
+            }
+            if !attempt.verdict.is_refusal() {
+                return attempt;
+            }
+        }
+        refused
+    }
+
+    /// Returns the sessions that the server has accepted before, without `refused`.
+    fn earlier_sessions(&self, refused: &Arc<L::Session>) -> Vec<Arc<L::Session>> {
+        let mut sessions = Vec::from_iter(lock(&self.proven).clone());
+        for session in &*lock(&self.accepted) {
+            if !sessions.iter().any(|other| Arc::ptr_eq(other, session)) {
+                sessions.push(Arc::clone(session));
+            }
+        }
+        sessions.retain(|session| !Arc::ptr_eq(session, refused));
+        sessions
+    }
+
+    fn log_fallback<T>(&self, refused: &Result<T>) {
+        let denial = Error::new(ErrorKind::Denied, "the server denied a request with the reloaded credentials");
+        self.log.stale_settings(refused.as_ref().err().unwrap_or(&denial));
     }
 
     /// Records that a request with `session` has succeeded, and keeps the session as a fallback.
-    fn accept(&self, session: Arc<L::Session>) {
+    fn accept(&self, session: Arc<L::Session>, operation: Operation) {
         *lock(&self.rejected_since) = None;
         *lock(&self.last_rejection) = None;
-        let current = self.loaded().expect("a session was loaded");
-        let mut accepted = lock(&self.accepted);
-        accepted.retain(|other| !Arc::ptr_eq(other, &session));
-        accepted.insert(0, session);
-        accepted.truncate(2);
-        for fallback in accepted.iter().filter(|other| !Arc::ptr_eq(other, &current)) {
-            L::close_idle(fallback);
+        {
+            let mut proven = lock(&self.proven);
+            if operation == Operation::WriteLock || proven.is_none() {
+                *proven = Some(Arc::clone(&session));
+            }
+            let mut accepted = lock(&self.accepted);
+            accepted.retain(|other| !Arc::ptr_eq(other, &session));
+            accepted.insert(0, session);
+            accepted.truncate(2);
         }
-    }
-
-    fn last_accepted_except(&self, rejected: &Arc<L::Session>) -> Option<Arc<L::Session>> {
-        lock(&self.accepted).iter().find(|other| !Arc::ptr_eq(other, rejected)).cloned()
+        let current = self.loaded().expect("a session was loaded");
+        for fallback in self.earlier_sessions(&current) {
+            L::close_idle(&fallback);
+        }
     }
 
     fn set_current(&self, session: &Arc<L::Session>, reload_after: Duration) {
@@ -199,82 +224,48 @@ impl<L: Load> Rotation<L> {
 
     /// Records that no credentials work. Returns the error, which is retryable while a rotation may be in progress.
     fn record_rejection(&self, mut error: Error) -> Error {
-        let was_accepted = !lock(&self.accepted).is_empty();
+        let was_accepted = lock(&self.proven).is_some();
         if was_accepted {
             let rejected_since = *lock(&self.rejected_since).get_or_insert_with(Instant::now);
             if rejected_since.elapsed() < GRACE_PERIOD {
                 let message = format!("{error}; a rotation may be in progress");
-                error = Error::new(ErrorKind::Unavailable, message).without_effect();
+                error = Error::new(ErrorKind::Unavailable, message).without_effect().with_source(Unauthenticated);
             }
         }
         *lock(&self.last_rejection) = Some(Cached::new(error.clone()));
         error
     }
 
-    /// Loads new credentials, and waits for them. The load runs in its own task, so it continues if the caller times
-    /// out, and the next caller waits for that same load.
-    async fn reload(self: &Arc<Self>) -> Result<Arc<L::Session>> {
-        let task = tokio::spawn(Arc::clone(self).load_once());
+    /// Loads new credentials, or renews those of `earlier`, and waits for them. The load runs in its own task, so it
+    /// continues if the caller times out, and the next caller waits for that same load.
+    async fn reload(self: &Arc<Self>, earlier: Option<Arc<L::Session>>) -> Result<Arc<L::Session>> {
+        let rotation = Arc::clone(self);
+        let task = tokio::spawn(async move { rotation.load_current(earlier.as_deref()).await });
         let load = async { task.await.map_err(|error| Error::new(ErrorKind::Unavailable, error.to_string()))? };
         // During the first load, a user at a terminal can see the program's prompt and can interrupt the process. So
         // the client keeps waiting for as long as the program runs.
         let is_attended = self.loaded().is_none() && io::stderr().is_terminal();
         let on_slow_program = if is_attended { OnSlowProgram::RestartTimeout } else { OnSlowProgram::Fail };
-        let session = self.with_timeout(load, on_slow_program).await.map_err(Error::without_effect)?;
+        let session = self.loader.with_timeout(load, on_slow_program).await.map_err(Error::without_effect)?;
         report_progress();
         Ok(session)
     }
 
-    /// Limits `load` to the `connect_timeout`. If a credential program has run during that time, `on_slow_program`
-    /// decides whether the wait continues.
-    async fn with_timeout<T>(
-        &self,
-        load: impl Future<Output = Result<T>>,
-        on_slow_program: OnSlowProgram,
-    ) -> Result<T> {
-        // With the load's own result wrapped in `Ok`, an error from the deadline is always a timeout.
-        let mut load = pin!(load.map(Ok));
-        loop {
-            let started = Instant::now();
-            let deadline = self.timeouts.connect_deadline();
-            let timed_out = match deadline.run("the source of the credentials", &mut load).await {
-                Ok(result) => return result,
-                Err(timed_out) => timed_out,
-            };
-            let Some(program) = self.programs.active_since(started) else { return Err(timed_out) };
-            if on_slow_program == OnSlowProgram::Fail {
-                let message = format!("{program} has not finished; to sign in, use a terminal or a longer wait");
-                return Err(Error::new(ErrorKind::Unavailable, message));
-            }
-            report_progress();
+    /// Loads new credentials. If the files have become unusable, renews the proven credentials instead, before they
+    /// expire. After any other error, such as that of a credential program, a renewal would fail in the same way.
+    async fn reload_on_schedule(self: Arc<Self>) {
+        let Err(error) = self.load_current(None).await else { return };
+        self.log.stale_settings(&error);
+        let proven = lock(&self.proven).clone();
+        if error.kind() == ErrorKind::InvalidConfig && proven.is_some() {
+            let _ = self.load_current(proven.as_deref()).await;
         }
     }
 
-    /// Loads a new session and makes it the current one. If another load has just finished, returns its result instead.
-    async fn load_once(self: Arc<Self>) -> Result<Arc<L::Session>> {
-        let mut loader = self.loader.lock().await;
-        if let Some(last) = &loader.last
-            && last.is_fresh()
-        {
-            return last.value.clone();
-        }
-
-        let load = loader.source.load(&self.timeouts, &self.programs);
-        let result = match self.with_timeout(load, OnSlowProgram::RestartTimeout).await {
-            Ok((session, lifetime)) => {
-                let session = Arc::new(session);
-                self.set_current(&session, lifetime.max(MIN_INTERVAL));
-                Ok(session)
-            }
-            Err(error) => Err(error),
-        };
-        loader.last = Some(Cached::new(result.clone()));
-        result
+    /// Loads or renews a session, and makes it the current one.
+    async fn load_current(&self, earlier: Option<&L::Session>) -> Result<Arc<L::Session>> {
+        self.loader.load(earlier, |session, lifetime| self.set_current(session, lifetime.max(MIN_INTERVAL))).await
     }
-}
-
-fn is_unauthenticated(error: &Error) -> bool {
-    error.source().is_some_and(|cause| cause.is::<Unauthenticated>())
 }
 
 impl<L: Load> fmt::Debug for Rotation<L> {
@@ -284,34 +275,4 @@ impl<L: Load> fmt::Debug for Rotation<L> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A source that issues the tokens 1, 2, 3 and so on.
-    struct Issuer(u32);
-
-    impl Load for Issuer {
-        type Session = u32;
-
-        async fn load(&mut self, _: &SharedTimeouts, _: &Programs) -> Result<(u32, Duration)> {
-            self.0 += 1;
-            Ok((self.0, MIN_INTERVAL))
-        }
-
-        fn close_idle(_: &u32) {}
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_old_token_outlasts_a_new_one_that_only_some_servers_accept() {
-        let rotation = Rotation::new(Issuer(0), SharedTimeouts::default());
-        let rejection = || Error::new(ErrorKind::Denied, "wrong token").with_source(Unauthenticated);
-        for is_updated in [false, false, false, true, false, false, true, true] {
-            let request = |token: Arc<u32>| async move {
-                let is_accepted = if is_updated { *token > 1 } else { *token == 1 };
-                if is_accepted { Ok(()) } else { Err(rejection()) }
-            };
-            rotation.call(request).await.unwrap();
-            tokio::time::sleep(MIN_INTERVAL / 2).await;
-        }
-    }
-}
+mod tests;

@@ -7,8 +7,8 @@ use futures_util::FutureExt;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_LENGTH, HOST, HeaderValue, RETRY_AFTER, USER_AGENT};
-use hyper::{HeaderMap, Method, Request, Response, StatusCode};
+use hyper::header::{ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_LENGTH, HOST, HeaderValue, USER_AGENT};
+use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use lock_core::internal::{lock, with_causes};
 use lock_core::{Error, ErrorKind, Result};
@@ -30,8 +30,6 @@ const MAX_RESPONSE_BYTES: usize = 128 << 20;
 
 /// How long a read waits on an old connection before it is also sent on a new one.
 const HEDGE_DELAY: Duration = Duration::from_secs(1);
-
-const MAX_RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// A response extension that marks a response from a new connection, after an old connection has failed or was slow.
 #[derive(Clone, Copy, Debug)]
@@ -280,16 +278,6 @@ impl Pool {
             cause.with_possible_effect()
         })
     }
-}
-
-/// Returns the delay that a response requests, up to one minute.
-pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    let value = headers.get(RETRY_AFTER)?.to_str().ok()?;
-    let seconds: u64 = value.parse().ok()?;
-    if seconds == 0 {
-        return None;
-    }
-    Some(Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
 }
 
 /// Reads the whole body, up to a size limit.

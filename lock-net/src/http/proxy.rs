@@ -13,14 +13,14 @@ use hyper_util::client::legacy::connect::proxy::SocksV5;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use hyper_util::rt::TokioIo;
 use lock_core::internal::with_causes;
-use lock_core::{Address, Error, ErrorKind, Result, Tls};
+use lock_core::{Address, Error, ErrorKind, Result, Tls, read_files};
 use tower::{ServiceExt, service_fn};
 
 use crate::detour::Detour;
 use crate::host::RemoteHost;
 use crate::stream::Stream;
 use crate::timeouts::Deadline;
-use crate::tls::TlsLoader;
+use crate::tls::{Certificates, Pem, TlsClient};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Protocol {
@@ -35,13 +35,14 @@ pub(super) struct Proxy {
     protocol: Protocol,
     host: RemoteHost,
     url: Intercept,
-    tls: TlsLoader,
+    /// The authorities that may sign the certificate of an `https://` proxy, beside those of the system.
+    ca: Option<Pem>,
 }
 
 impl Proxy {
     /// Parses the URL of a proxy. `setting` is the name of the variable or field that contains the URL, for error
     /// messages.
-    pub(super) fn parse(url: &str, setting: &str, detour: &Detour) -> Result<Self> {
+    pub(super) fn parse(url: &str, setting: &str, ca: Option<Pem>, detour: &Detour) -> Result<Self> {
         let invalid = || {
             let expected = "http://, https:// or socks5://, and then [USER:PASSWORD@]HOST[:PORT] with %40 for '@'";
             Error::new(ErrorKind::InvalidConfig, format!("invalid {setting}: expected {expected}"))
@@ -60,13 +61,12 @@ impl Proxy {
         let host = url.uri().host().ok_or_else(invalid)?.trim_matches(['[', ']']);
         let address = Address::from((host, url.uri().port_u16().unwrap_or(default_port)));
         let host = RemoteHost::new(address).with_detour(detour.clone());
-        Ok(Self { protocol, host, url, tls: TlsLoader::default() })
+        Ok(Self { protocol, host, url, ca })
     }
 
     /// Returns a connection to `server` through the proxy. The proxy resolves the server's name.
     pub(super) async fn tunnel(&self, server: &Address, deadline: Deadline) -> Result<Stream> {
-        let settings = if self.protocol == Protocol::Https { Some(Tls::new()) } else { None };
-        let tls = self.tls.load(settings.as_ref(), &self.host.address().host).await?;
+        let tls = if self.protocol == Protocol::Https { Some(self.tls_client().await?) } else { None };
         let attempt = async |address, _| {
             let stream = Stream::connect(address, tls.as_ref()).await?;
             match self.protocol {
@@ -75,6 +75,13 @@ impl Proxy {
             }
         };
         self.host.connect(deadline, attempt).await
+    }
+
+    /// The other TLS settings are for the server. In particular, the proxy never gets the client's certificate.
+    async fn tls_client(&self) -> Result<TlsClient> {
+        let host = self.host.address().host.clone();
+        let certificates = Certificates { ca: self.ca.clone(), identity: None };
+        read_files(move || TlsClient::with_system_roots(&Tls::new(), &host, certificates)).await
     }
 
     async fn send_connect(&self, stream: Stream, server: &Address) -> Result<Stream> {

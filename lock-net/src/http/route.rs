@@ -18,6 +18,7 @@ use super::endpoint::Endpoint;
 use super::proxy::Proxy;
 use crate::detour::Detour;
 use crate::race::first_success;
+use crate::tls::Pem;
 
 /// How long the preferred route is tried alone. A firewall often drops a direct connection without a response.
 const HEAD_START: Duration = Duration::from_secs(1);
@@ -46,6 +47,7 @@ pub struct Router {
     uses_proxy: Option<bool>,
     https_proxy: Option<Secret>,
     no_proxy: String,
+    proxy_ca: Option<Pem>,
     /// The last route to each server, keyed by the server's address. It is stored here rather than in a pool, because
     /// the pools are replaced whenever the credentials are.
     last_kinds: Arc<Mutex<HashMap<String, LastKind>>>,
@@ -64,9 +66,20 @@ impl Router {
             https_proxy: https_proxy.map(|url| Secret::new(url.trim())),
             // Both spellings apply, because kubectl prefers `NO_PROXY` and the AWS CLI prefers `no_proxy`.
             no_proxy: ["NO_PROXY", "no_proxy"].map(|name| env::var(name).unwrap_or_default()).join(","),
+            proxy_ca: None,
             last_kinds: Arc::default(),
             detour: Detour::current(),
         }
+    }
+
+    /// Returns a router that also accepts an `https://` proxy whose certificate is signed by an authority in `ca`.
+    #[must_use]
+    pub fn trusting(&self, ca: Option<Pem>) -> Self {
+        Self { proxy_ca: ca, ..self.clone() }
+    }
+
+    fn proxy(&self, url: &Secret, setting: &str) -> Result<Proxy> {
+        Proxy::parse(url.expose(), setting, self.proxy_ca.clone(), &self.detour)
     }
 
     /// Returns the route without a proxy.
@@ -88,7 +101,7 @@ impl Router {
         if !server.has_tls || is_exempt(&self.no_proxy, &server.address) {
             return Ok(self.direct());
         }
-        let proxy = Proxy::parse(url.expose(), "HTTPS_PROXY", &self.detour);
+        let proxy = self.proxy(url, "HTTPS_PROXY");
         match self.uses_proxy {
             Some(false) => Ok(self.direct()),
             Some(true) => Ok(self.with_plan(Plan::Proxied(proxy?))),
@@ -108,7 +121,7 @@ impl Router {
         if self.uses_proxy == Some(false) {
             return Ok(self.direct());
         }
-        Ok(self.with_plan(Plan::Proxied(Proxy::parse(url.expose(), setting, &self.detour)?)))
+        Ok(self.with_plan(Plan::Proxied(self.proxy(url, setting)?)))
     }
 }
 
@@ -263,7 +276,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_proxy_replaces_only_a_direct_connection_that_has_never_worked() {
         let detour = Detour::default();
-        let plan = Plan::Either { proxy: Proxy::parse("proxy:3128", "", &detour), last_kind: LastKind::default() };
+        let plan =
+            Plan::Either { proxy: Proxy::parse("proxy:3128", "", None, &detour), last_kind: LastKind::default() };
         let route = Route { plan, detour };
         let failure = |kind| ready(Err(Error::new(kind, "failed")));
         let error = route.connect(failure(ErrorKind::Unavailable), |_| failure(ErrorKind::Denied)).await.unwrap_err();

@@ -72,22 +72,6 @@ impl TlsLoader {
         self.load_with(tls, host, |_, ca| standard_verifier(ca)).await
     }
 
-    /// Loads the configuration like [`load`](Self::load), but trusts the system's certificates beside those of `ca`.
-    ///
-    /// # Errors
-    ///
-    /// `InvalidConfig` if a file or the name is invalid.
-    pub async fn load_with_system_roots(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
-        self.load_with(tls, host, |tls, ca| {
-            let mut verifier = pinning_verifier(tls, ca)?;
-            if let Some(roots) = &mut verifier.roots {
-                Arc::make_mut(roots).add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-            }
-            Ok(Arc::new(verifier))
-        })
-        .await
-    }
-
     async fn load_with(
         &self,
         tls: Option<&Tls>,
@@ -117,6 +101,23 @@ impl TlsClient {
     pub fn from_certificates(tls: &Tls, host: &str, certificates: Certificates) -> Result<Self> {
         let name = server_name(tls.server_name().unwrap_or(host))?;
         let verifier = pinning_verifier(tls, certificates.ca.as_ref())?;
+        Ok(Self { config: config(certificates.identity, Arc::new(verifier))?, name })
+    }
+
+    /// Like [`from_certificates`](Self::from_certificates), but trusts the system's authorities beside those of
+    /// `certificates`. It ignores a CA file that is invalid.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidConfig` if the client's certificate, the key or the name is invalid, or if no authority is left.
+    pub fn with_system_roots(tls: &Tls, host: &str, certificates: Certificates) -> Result<Self> {
+        let name = server_name(tls.server_name().unwrap_or(host))?;
+        let mut verifier = pinning_verifier(tls, certificates.ca.as_ref()).or_else(|_| pinning_verifier(tls, None))?;
+        if certificates.ca.is_some()
+            && let Some(roots) = &mut verifier.roots
+        {
+            Arc::make_mut(roots).add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        }
         Ok(Self { config: config(certificates.identity, Arc::new(verifier))?, name })
     }
 

@@ -41,15 +41,6 @@ impl TlsLoader {
     /// # Errors
     ///
     /// `InvalidConfig` if TLS is configured.
-    pub async fn load_with_system_roots(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
-        self.load(tls, host).await
-    }
-
-    /// Returns `None`, like [`load`](Self::load).
-    ///
-    /// # Errors
-    ///
-    /// `InvalidConfig` if TLS is configured.
     pub async fn load_for_any_name(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
         self.load(tls, host).await
     }
@@ -62,6 +53,15 @@ impl TlsClient {
     ///
     /// Always `InvalidConfig`.
     pub fn from_certificates(_tls: &Tls, _host: &str, _certificates: Certificates) -> Result<Self> {
+        Err(unsupported())
+    }
+
+    /// Fails.
+    ///
+    /// # Errors
+    ///
+    /// Always `InvalidConfig`.
+    pub fn with_system_roots(_tls: &Tls, _host: &str, _certificates: Certificates) -> Result<Self> {
         Err(unsupported())
     }
 

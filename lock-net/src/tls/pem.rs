@@ -25,7 +25,7 @@ impl Pem {
 }
 
 /// The contents of the files that a [`Tls`] names.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Certificates {
     /// The trusted authorities, or `None` for those of the system.
     pub ca: Option<Pem>,

@@ -99,7 +99,7 @@ async fn web_identity_keys(
     role: &str,
     session: &str,
 ) -> Result<Keys> {
-    let mut transport = services.transport(sts).await?;
+    let mut transport = services.network.issuer_transport(sts).await?;
     // `object_store` reads the token file itself, but its errors cannot be shown, since they can contain tokens. So
     // read the file here first, to report a useful error and to mask the token in error responses.
     let token = read(Password::InFile(PathBuf::from(token_file))).await;
@@ -149,7 +149,8 @@ async fn instance_keys(services: &Services<'_>, endpoint: &Endpoint) -> Result<K
 }
 
 fn to_keys(credential: &AwsCredential, origin: &str) -> Result<Keys> {
-    Keys::new(&credential.key_id, &credential.secret_key, credential.token.as_deref(), origin)
+    let keys = Keys::new(&credential.key_id, &credential.secret_key, credential.token.as_deref(), origin)?;
+    Ok(Keys { is_issued: true, ..keys })
 }
 
 /// Requests keys with `object_store`, which implements the protocol of each issuer. Whatever URL it builds, the request

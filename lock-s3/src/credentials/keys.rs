@@ -2,17 +2,16 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use lock_core::{Clock, Credentials, Result, Secret, Tls};
+use lock_core::{Clock, Credentials, Result, Secret};
 use lock_net::http::{Endpoint, Programs};
 use object_store::aws::AwsCredential;
 use reqsign_core::time::Timestamp;
 
+use crate::endpoint_settings::EndpointSettings;
 use crate::environment::Environment;
 use crate::error::invalid;
-use crate::location::aws_endpoint;
 use crate::network::Network;
 use crate::profile::Profile;
-use crate::transport::Transport;
 
 /// How often keys are reloaded by default. That picks up changed files. It is also often enough for the keys of a
 /// container or an instance, which are replaced several minutes before they expire.
@@ -28,6 +27,8 @@ pub(crate) struct Keys {
     pub(crate) credential: Arc<AwsCredential>,
     /// The source of the keys, such as "the instance's role". A finding shows it after the words "the keys are from".
     pub(crate) origin: String,
+    /// Whether the source may return different keys for each request.
+    pub(crate) is_issued: bool,
     pub(crate) refresh_after: Duration,
 }
 
@@ -40,7 +41,12 @@ impl Keys {
             return Err(invalid("invalid access key ID or session token: expected one word of ASCII"));
         }
         let credential = AwsCredential { key_id: id.into(), secret_key: secret.into(), token: token.map(Into::into) };
-        Ok(Self { credential: Arc::new(credential), origin: origin.into(), refresh_after: REREAD_INTERVAL })
+        Ok(Self {
+            credential: Arc::new(credential),
+            origin: origin.into(),
+            is_issued: false,
+            refresh_after: REREAD_INTERVAL,
+        })
     }
 
     pub(super) fn from_credentials(keys: &Credentials, default_id: &str, origin: &str) -> Result<Self> {
@@ -55,13 +61,14 @@ impl Keys {
             Some(expiry) => expiry.duration_since(Clock::wall()).unwrap_or_default(),
             None => Duration::MAX,
         };
-        Self { refresh_after: MAX_REFRESH_INTERVAL.min(left / 2), ..self }
+        Self { is_issued: true, refresh_after: MAX_REFRESH_INTERVAL.min(left / 2), ..self }
     }
 }
 
 /// What a source needs to reach the services that issue keys.
 pub(crate) struct Services<'a> {
     pub(crate) environment: &'a Environment,
+    pub(crate) endpoints: EndpointSettings,
     pub(crate) region: &'a str,
     pub(crate) network: &'a Network,
     pub(crate) programs: &'a Programs,
@@ -77,23 +84,14 @@ impl Services<'_> {
         aws_host: &str,
         region: &str,
     ) -> Result<Endpoint> {
-        if let Some(endpoint) = self.environment.service_endpoint(service)? {
-            return Ok(endpoint);
+        match self.endpoints.configured(service, self.environment, profile)? {
+            Some(endpoint) => Ok(endpoint),
+            None => self.endpoints.default_issuer(aws_host, region),
         }
-        if let Some(profile) = profile
-            && let Some(endpoint) = profile.endpoint(service, self.environment)?
-        {
-            return Ok(endpoint);
-        }
-        aws_endpoint(aws_host, region)
     }
 
     pub(super) fn sts(&self, profile: Option<&Profile<'_>>) -> Result<Endpoint> {
         self.endpoint("sts", profile, "sts", self.region)
-    }
-
-    pub(super) async fn transport(&self, endpoint: &Endpoint) -> Result<Transport> {
-        self.network.transport(endpoint, Tls::new()).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! Fetches the keys that sign requests. If the selected source fails, no other one is tried.
+//! Fetches the keys that sign requests.
 mod issuer;
 mod keys;
 mod profile_chain;

@@ -29,7 +29,7 @@ pub(super) async fn assume(
     signer.try_authorize(&mut request, None).map_err(from_store)?;
 
     // The signature covers the host as `url` spells it, so the transport must use `url` and not `sts`.
-    let mut transport = services.transport(&url.as_str().parse()?).await?;
+    let mut transport = services.network.issuer_transport(&url.as_str().parse()?).await?;
     transport.secret = keys.credential.token.as_ref().map(Secret::new);
     let response = transport.send(request).await?;
 

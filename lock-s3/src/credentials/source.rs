@@ -7,14 +7,14 @@ use super::sso::Sso;
 use crate::config::AccessKey;
 use crate::environment::Environment;
 use crate::error::invalid;
-use crate::profile::{Profile, SharedFiles};
+use crate::profile::{Profile, SharedFiles, selected_profile};
 
 #[allow(clippy::large_enum_variant, reason = "a client has only one, and the sizes differ between platforms")]
 pub(crate) enum KeySource {
     /// The keys or the provider from the URL, or from `with_login`.
     Configured(AccessKey),
     Variables(Credentials),
-    /// The profile that the environment selects. Each refresh reads it again.
+    /// The profile that the environment selects.
     Profile,
     Issued(Issuer),
     Missing,
@@ -45,7 +45,7 @@ impl KeySource {
         }
     }
 
-    pub(crate) async fn fetch(&self, services: &Services<'_>, sso: &Sso) -> Result<Keys> {
+    pub(crate) async fn fetch(&self, files: &Result<SharedFiles>, services: &Services<'_>, sso: &Sso) -> Result<Keys> {
         match self {
             Self::Configured(AccessKey { id, secret: Password::Provider(provider), .. }) => {
                 Keys::from_credentials(&provider.fetch().await?, id.expose(), "the application's provider")
@@ -56,11 +56,7 @@ impl KeySource {
                 Keys::new(id.expose(), secret.expose(), None, *origin)
             }
             Self::Variables(keys) => Keys::from_credentials(keys, "", "AWS_ACCESS_KEY_ID"),
-            Self::Profile => {
-                let environment = services.environment.clone();
-                let files = read_files(move || SharedFiles::read(&environment)).await?;
-                profile_chain::fetch(files.selected(services.environment)?, services, sso).await
-            }
+            Self::Profile => profile_chain::fetch(selected_profile(services.environment, files)?, services, sso).await,
             Self::Issued(issuer) => issuer.fetch(services, None).await,
             Self::Missing => Err(invalid(format!("no credentials; {}", Issuer::ADVICE))),
         }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use hyper::body::Bytes;
 use hyper::{Request, Response, StatusCode};
 use lock_core::internal::lock;
-use lock_core::{Error, ErrorKind, Result, Tls, read_files};
+use lock_core::{Error, ErrorKind, Result, read_files};
 use lock_net::http::Endpoint;
 use reqsign_aws_core::SSOCredentialProvider;
 use reqsign_core::crypto::CryptoProvider;
@@ -123,7 +123,7 @@ impl Adapter {
         let endpoint = if is_refresh { &self.oidc } else { &self.portal };
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
         *request.uri_mut() = format!("{endpoint}{path}").parse().map_err(|_| invalid("invalid endpoint of SSO"))?;
-        let transport = self.network.transport(endpoint, Tls::new()).await?;
+        let transport = self.network.issuer_transport(endpoint).await?;
         let response = transport.pool.send(&request).await.map_err(|error| error.in_context(&endpoint.address))?;
 
         if response.status().is_success() {

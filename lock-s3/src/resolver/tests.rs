@@ -18,7 +18,7 @@ fn resolve_config(config: &S3Config, variables: &str, config_file: &str) -> Resu
     let variables = variables.split_whitespace().map(|variable| variable.split_once('=').unwrap());
     let variables = variables.map(|(name, value)| (format!("AWS_{name}"), value.into())).collect();
     let environment = Environment { variables, home: Some(home.path().into()) };
-    Target::resolve(config, &environment, SharedFiles::read(&environment))
+    super::resolve(config, &environment, &SharedFiles::read(&environment), ProfileKeys::Used)
 }
 
 fn parse(url: &str) -> Result<S3Config> {
@@ -108,6 +108,7 @@ fn an_unusable_configuration_is_refused_without_its_secrets() {
         ("s3://shop", "ENDPOINT_URL=https://id:hunter2@host", "AWS_ENDPOINT_URL: invalid"),
         ("s3://shop?endpoint=https://id:hunter2%40host", KEYS, "endpoint"),
         ("s3://shop?endpoint=http://127.0.0.999", KEYS, "cannot use the endpoint"),
+        ("s3://shop?region=cn-north-1", "USE_FIPS_ENDPOINT=true", "no FIPS endpoint in China"),
         ("s3://shop?endpoint=http://host&ca=/ca", KEYS, "require an endpoint with https://"),
         ("s3://shop?region=a.example/", KEYS, "invalid region"),
         ("s3://shop?secret_access_key=hunter2", KEYS, "unknown option"),
@@ -174,10 +175,15 @@ async fn with_login_does_not_inherit_the_session_token_of_the_variables() {
     let variables = [("AWS_SESSION_TOKEN".to_owned(), "lambda".into())].into_iter().collect();
     let environment = Environment { variables, home: None };
     let router = Router::from_env(Some(false));
-    let network = Network { authorities: Authorities::System, router, timeouts: SharedTimeouts::default() };
-    let programs = Programs::default();
-    let services = Services { environment: &environment, region: "us-east-1", network: &network, programs: &programs };
-    let keys = target.keys.fetch(&services, &Sso::default()).await.unwrap();
+    let network = Network::read(&Authorities::System, Tls::new(), &router, SharedTimeouts::default()).unwrap();
+    let services = Services {
+        environment: &environment,
+        endpoints: target.endpoints,
+        region: "us-east-1",
+        network: &network,
+        programs: &Programs::default(),
+    };
+    let keys = target.keys.fetch(&Err(invalid("unused")), &services, &Sso::default()).await.unwrap();
     assert_eq!((keys.credential.key_id.as_str(), keys.credential.token.as_deref()), ("new", None));
 }
 
@@ -192,4 +198,50 @@ fn with_login_ignores_the_endpoint_of_a_profile_as_the_urls_keys_do() {
     let target = resolve_config(&config, "PROFILE=default", profile).unwrap();
     assert_eq!(target.location.server.to_string(), "https://s3.us-east-1.amazonaws.com");
     assert!(target.ignored_profile.is_some());
+}
+
+#[test]
+fn a_variables_endpoint_that_the_aws_cli_would_ignore_is_refused_unless_the_url_decides() {
+    let config = |url| parse(url).unwrap();
+    for (ignore, config_file) in
+        [("IGNORE_CONFIGURED_ENDPOINT_URLS=true", ""), ("", "[default]\nignore_configured_endpoint_urls = True")]
+    {
+        for variable in ["ENDPOINT_URL", "ENDPOINT_URL_S3"] {
+            let variables = format!("{KEYS} {ignore} {variable}=https://minio");
+            let error = resolve_config(&config("s3://shop"), &variables, config_file).err().unwrap().to_string();
+            for server in ["https://minio", "https://s3.us-east-1.amazonaws.com"] {
+                assert!(error.contains(&format!("endpoint={server} ")), "{error}");
+                let url = format!("s3://shop?endpoint={server}");
+                let target = resolve_config(&parse(&url).unwrap(), &variables, config_file).unwrap();
+                assert_eq!(target.location.server.to_string(), server);
+            }
+        }
+    }
+}
+
+#[test]
+fn an_endpoint_that_overrides_the_fips_setting_causes_a_warning() {
+    for (options, warnings) in
+        [("", 0), ("?endpoint=https://s3-fips.us-east-1.amazonaws.com", 0), ("?endpoint=https://minio", 1)]
+    {
+        let target = resolve(&format!("s3://shop{options}"), &format!("{KEYS} USE_FIPS_ENDPOINT=true")).unwrap();
+        assert_eq!(target.warnings(&Environment::default()).len(), warnings, "{options}");
+    }
+}
+
+#[test]
+fn only_a_profile_that_no_variable_names_falls_back_on_a_role() {
+    for (variables, has_fallback) in [
+        (&[][..], true),
+        (&[("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "/keys")], true),
+        (&[("AWS_EC2_METADATA_DISABLED", "true")], false),
+        (&[("AWS_ENDPOINT_URL", "https://minio")], false),
+        (&[("AWS_PROFILE", "default")], false),
+        (&[("AWS_DEFAULT_PROFILE", "default")], false),
+        (&[("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "secret")], false),
+    ] {
+        let owned = variables.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
+        let environment = Environment { variables: owned.collect(), home: None };
+        assert_eq!(fallback_role(&parse("s3://shop").unwrap(), &environment).is_some(), has_fallback, "{variables:?}");
+    }
 }
