@@ -7,7 +7,7 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_t
 use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use x509_cert::certificate::{CertificateInner, Raw};
+use x509_cert::certificate::{CertificateInner, Raw, Version};
 use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
 use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
@@ -42,10 +42,31 @@ impl Verifier {
         Certificate::from_der(der).ok()
     }
 
+    /// Returns the parsed certificate, if it has X.509 version 1, a certificate in the `ca` file has signed it, and no
+    /// name is checked. OpenSSL accepts such a certificate, and before 3.2 `openssl x509 -req` writes one by default.
+    fn trusted_version_1(&self, der: &CertificateDer<'_>) -> Option<Certificate> {
+        let certificate = Certificate::from_der(der).ok()?;
+        let contents = certificate.tbs_certificate();
+        if self.checks_name || contents.version() != Version::V1 {
+            return None;
+        }
+        let message = contents.to_der().ok()?;
+        let signature = certificate.signature().as_bytes()?;
+        let has_signed = |authority: Certificate| {
+            let authority = authority.tbs_certificate();
+            let key = authority.subject_public_key_info().subject_public_key.raw_bytes();
+            let mut algorithms = self.algorithms.all.iter();
+            authority.subject() == contents.issuer()
+                && algorithms.any(|algorithm| algorithm.verify_signature(key, &message, signature).is_ok())
+        };
+        let is_trusted = self.pinned.iter().filter_map(|der| Certificate::from_der(der).ok()).any(has_signed);
+        if is_trusted { Some(certificate) } else { None }
+    }
+
     /// Verifies a handshake signature, normally by calling `standard`, which is the check of rustls.
     ///
-    /// A certificate needs no chain if it is pinned or if verification is off. If rustls cannot parse such a
-    /// certificate, the signature is checked directly against the certificate's public key instead.
+    /// A certificate needs no chain from rustls if it is pinned or a trusted one of version 1, or if verification is
+    /// off. If rustls cannot parse such a certificate, the signature is checked directly against its public key.
     fn verify_signature(
         &self,
         message: &[u8],
@@ -53,7 +74,7 @@ impl Verifier {
         signed: &DigitallySignedStruct,
         standard: impl FnOnce() -> Result<HandshakeSignatureValid, Error>,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let needs_no_chain = self.roots.is_none() || self.pinned.contains(der);
+        let needs_no_chain = self.roots.is_none() || self.pinned.contains(der) || self.trusted_version_1(der).is_some();
         let result = match Certificate::from_der(der) {
             Ok(certificate) if needs_no_chain && ParsedCertificate::try_from(der).is_err() => {
                 self.verify_with_key(message, &certificate, signed)
@@ -136,7 +157,7 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let required_name = if self.checks_name { Some(name) } else { None };
-        if let Some(certificate) = self.pinned(der) {
+        if let Some(certificate) = self.pinned(der).or_else(|| self.trusted_version_1(der)) {
             verify_pinned(&certificate, der, required_name, now)?;
         } else if let Some(roots) = &self.roots {
             let certificate = ParsedCertificate::try_from(der)?;
