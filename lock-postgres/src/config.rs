@@ -105,16 +105,18 @@ impl PostgresConfig {
         self
     }
 
-    /// Requires TLS with these settings. By default, as in libpq, the client uses TLS if the server offers it, and does
-    /// not verify the certificate, unless `PGSSLMODE` demands more.
+    /// Requires TLS with these settings. By default, as in libpq, the client uses TLS if the server offers it, and
+    /// otherwise plain text, unless `PGSSLMODE` demands more. A Unix socket never uses TLS.
     ///
-    /// This replaces all TLS options of the URL, including `channel_binding` and `sslnegotiation`. As in libpq, a Unix
-    /// socket never uses TLS.
+    /// This replaces the URL's mode, client certificate and `sslnegotiation`, and keeps `channel_binding=require`. If
+    /// `tls` verifies the server but has no CA file or no server name, those of the URL or of an earlier call apply.
+    /// Without any, the client trusts `PGSSLROOTCERT`, or else `~/.postgresql/root.crt`, or else the system's
+    /// authorities.
     ///
     /// URL: `sslmode=verify-full`, with the options `sslrootcert`, `sslcert` and `sslkey`.
     #[must_use]
     pub fn with_tls(mut self, tls: Tls) -> Self {
-        self.tls = TlsPolicy { has_mode: true, has_roots: true, ..TlsPolicy::required(tls) };
+        self.tls = self.tls.with_settings(tls);
         self
     }
 
@@ -143,8 +145,8 @@ impl PostgresConfig {
         self
     }
 
-    /// Ignores libpq's environment variables. By default, the client obeys the variables that demand more security,
-    /// such as `PGSSLMODE`.
+    /// Ignores libpq's environment variables and `~/.postgresql/root.crt`. By default, the client obeys that file, and
+    /// the variables that demand more security, such as `PGSSLMODE`.
     ///
     /// URL: the option `pg_env=false`.
     #[must_use]

@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 
 use lock_core::{Error, ErrorKind, Result, Tls};
-use lock_net::{HAS_TLS, TlsClient, TlsLoader};
+use lock_net::{HAS_TLS, TlsClient, TlsLoader, merge_tls};
 use tokio_postgres::config::{ChannelBinding, SslNegotiation};
 use tokio_postgres::tls::TlsConnect;
 
@@ -19,10 +19,11 @@ pub(crate) struct TlsPolicy {
     /// `None` means `prefer`, unless the environment sets it.
     pub(crate) channel_binding: Option<ChannelBinding>,
     pub(crate) negotiation: SslNegotiation,
-    /// Whether the configuration sets the TLS mode. If so, environment variables do not change the mode.
+    /// Whether the configuration sets the TLS mode. If so, environment variables do not change the mode. `ssl=true`
+    /// sets none: it asks for TLS, and leaves open what is verified.
     pub(crate) has_mode: bool,
-    /// Whether the configuration decides which certificates are trusted. If so, environment variables do not change
-    /// them.
+    /// Whether the configuration decides which certificates are trusted. If so, neither environment variables nor
+    /// libpq's default file change them.
     pub(crate) has_roots: bool,
 }
 
@@ -75,9 +76,22 @@ impl TlsPolicy {
         self.settings.as_ref()?.ca()
     }
 
-    /// Returns a copy of this policy that requires TLS at the level `security`. If `ca` is `None`, the new policy
-    /// trusts the system's root certificates.
-    pub(crate) fn requiring(&self, security: Security, ca: Option<PathBuf>) -> Self {
+    /// Returns the policy after a call of `with_tls(tls)`, which keeps what makes this policy stricter.
+    pub(crate) fn with_settings(&self, tls: Tls) -> Self {
+        let tls = merge_tls(self.settings.as_ref(), tls);
+        // The earlier roots may be `sslrootcert=system`, which `Tls` cannot express.
+        let keeps_roots = self.has_roots && self.security() >= Security::VerifiedChain;
+        Self {
+            channel_binding: self.channel_binding.filter(|binding| *binding == ChannelBinding::Require),
+            has_mode: true,
+            has_roots: keeps_roots || tls.ca().is_some() || !tls.verifies_server(),
+            ..Self::required(tls)
+        }
+    }
+
+    /// Returns a copy of this policy with the level `security`, which verifies the chain at every level if there is a
+    /// `ca`. Without one, the levels that verify trust the system's root certificates.
+    pub(crate) fn raised_to(&self, security: Security, ca: Option<PathBuf>) -> Self {
         let old = self.settings.clone().unwrap_or_default();
         let mut tls = Tls::new();
         if let Some(ca) = ca {
@@ -89,20 +103,29 @@ impl TlsPolicy {
         if let Some((certificate, key)) = old.identity() {
             tls = tls.with_identity(certificate, key);
         }
-        if security < Security::VerifiedChain {
+        if security < Security::VerifiedChain && tls.ca().is_none() {
             tls = tls.without_verification();
         }
-        Self { settings: Some(tls), is_required: true, checks_name: security == Security::VerifiedName, ..*self }
+        Self {
+            settings: Some(tls),
+            is_required: security > Security::Optional,
+            checks_name: security == Security::VerifiedName,
+            ..*self
+        }
     }
 
     /// Reads the certificates for a connection to `host`.
     pub(crate) async fn load(&self, loader: &TlsLoader, host: &str) -> Result<Handshake> {
-        let client = if self.checks_name {
-            loader.load(self.settings.as_ref(), host).await?
+        let loaded = if self.checks_name {
+            loader.load(self.settings.as_ref(), host).await
         } else {
-            loader.load_for_any_name(self.settings.as_ref(), host).await?
+            loader.load_for_any_name(self.settings.as_ref(), host).await
         };
-        Ok(Handshake { client: client.map(|client| client.with_alpn("postgresql")) })
+        match loaded {
+            // As in libpq, an unusable file of root certificates leaves optional TLS with plain text.
+            Err(_) if !self.is_required && self.ca().is_some() => Ok(Handshake::disabled()),
+            loaded => Ok(Handshake { client: loaded?.map(|client| client.with_alpn("postgresql")) }),
+        }
     }
 }
 

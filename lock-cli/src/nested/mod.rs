@@ -134,7 +134,11 @@ pub(crate) fn with_inherited_options(mut config: Value) -> Value {
     let options = Resolutions::inherited().options;
     for_each_url(&mut config, |url| {
         for (name, value) in options.get(&url_key(url)).into_iter().flatten() {
-            set_option(url, name, value);
+            match (name.as_str(), value.as_str()) {
+                // Release b0597589 passes PostgreSQL's mode like this, which would override a stricter `PGSSLMODE`.
+                ("sslmode", "require") => set_option(url, "ssl", "true"),
+                _ => set_option(url, name, value),
+            }
         }
     });
     config

@@ -81,6 +81,12 @@ pub(super) async fn a_nested_run_keeps_the_tls_settings_of_postgres() {
     assert_same_locks(&shell, &strict, "cd /").await;
     let stricter = "lockctl run outer --url $1 -c 'PGSSLMODE=verify-full lockctl run inner true'";
     shell.expect(stricter, &url, 77, "the environment sets PGSSLMODE").await;
+    shell.expect(&format!("PGSSLMODE=require {stricter}"), &url, 77, "the environment sets PGSSLMODE").await;
+    // Release b0597589 passes the outer mode in another spelling.
+    let as_released = r#"LOCK_OUTER_OPTIONS=$(echo "$LOCK_OUTER_OPTIONS" | sed 's/"ssl":"true"/"sslmode":"require"/')
+        echo "$LOCK_OUTER_OPTIONS" | grep -q sslmode && PGSSLMODE=verify-full lockctl run inner true"#;
+    let outer = format!(r#"PGSSLMODE=require lockctl run outer --url {url} -c "$1""#);
+    shell.expect(&outer, as_released, 77, "the environment sets PGSSLMODE").await;
 
     let script = format!(r#"{strict}; lockctl run outer -c "$1""#);
     assert_eq!(shell.run(&script, "echo $LOCK_URL").await, (0, format!("{url}\n")));

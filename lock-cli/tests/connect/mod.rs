@@ -4,6 +4,7 @@ mod containers;
 mod credentials;
 mod dns;
 mod environment;
+mod libpq;
 mod timeouts;
 mod tls;
 mod wait;
@@ -34,8 +35,10 @@ pub(crate) fn register(tests: &mut Tests) {
         environment::a_failed_login_mentions_pgpassword,
         environment::a_job_is_warned_about_locks_in_another_schema,
         environment::pgsslmode_applies_unless_the_url_overrides_it,
+        libpq::the_default_root_certificate_applies_in_every_mode,
     ];
     tests.add(Some(POSTGRES), on_postgres);
+    tests.add(Some(POSTGRES), Extra::POSTGRES.tests(tests![libpq::lockctl_accepts_the_same_servers_as_psql]));
     tests.add(None, local);
     tests.add(Some(REDIS), on_redis);
     tests.add(Some(MINIO), tests![dns::a_proxy_may_drop_the_probe_of_an_address]);

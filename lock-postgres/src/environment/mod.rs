@@ -1,22 +1,32 @@
-//! libpq's `PG*` variables. They can make a connection more secure, but never select a server or supply a password.
+//! libpq's `PG*` variables and default files. They can make a connection more secure, but never select a server or
+//! supply a password.
+#[cfg(test)]
+#[cfg(all(unix, any(feature = "tls-aws-lc-rs", feature = "tls-ring")))]
+mod pair_tests;
 mod variables;
 
 use std::env;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use lock_core::{Error, Finding, ResolvedOptions, Result};
+use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result};
 use lock_net::check_tls;
 use tokio_postgres::config::ChannelBinding;
 
-use self::variables::{OPT_OUT, Variables, refused};
+use self::variables::{DEFAULT_ROOTS, OPT_OUT, Variables, refused};
 use crate::PostgresConfig;
 use crate::tls::{Security, TlsPolicy};
+
+/// Parts of the errors that a file of trusted certificates can cause. The last two follow a fallback to plain text.
+const TRUST_ERRORS: [&str; 4] = ["the server's certificate", "PEM file", "no encryption", "channel binding"];
+
+const NEEDS_ROOTS: &str = "requires sslrootcert=, PGSSLROOTCERT or ~/.postgresql/root.crt";
 
 /// The effect of the variables on one configuration.
 pub(crate) struct Environment {
     /// The policy to connect with, or an error if a variable demands what the client cannot do.
     pub(crate) tls: Result<TlsPolicy>,
-    /// The variables that have made the policy stricter.
+    /// The variables and default files that have made the policy stricter.
     applied: Vec<&'static str>,
     /// One message for each variable that was not applied although it may demand more security than the policy has. The
     /// message says why the variable was not applied.
@@ -27,7 +37,7 @@ pub(crate) struct Environment {
 
 impl Environment {
     pub(crate) fn of(config: &PostgresConfig) -> Self {
-        Self::with(config, &Variables { lookup: &|name| env::var_os(name) })
+        Self::with(config, &Variables { lookup: &process_variable })
     }
 
     fn with(config: &PostgresConfig, variables: &Variables<'_>) -> Self {
@@ -40,6 +50,7 @@ impl Environment {
         if config.reads_environment {
             environment.tls = environment.apply(config, variables);
         }
+        environment.tls = environment.tls.and_then(check_roots);
         environment
     }
 
@@ -61,6 +72,9 @@ impl Environment {
         if variables.is_set("PGSERVICE") {
             self.ignored.push("PGSERVICE is set, but service files are not read");
         }
+        if config.has_tcp() && policy.security() >= Security::VerifiedChain && variables.has_default_revocation_list() {
+            self.ignored.push("~/.postgresql/root.crl exists, but revocation lists are not read");
+        }
         variables.check_supported(config, &policy)?;
         Ok(policy)
     }
@@ -78,18 +92,20 @@ impl Environment {
         }
 
         let mut ca = configured.ca().map(PathBuf::from);
-        // libpq's default file of root certificates is used only if a variable has set the mode. At this point,
-        // `applied` can contain only such a variable.
-        let allows_default_file = !self.applied.is_empty();
         if !configured.has_roots
-            && let Some(roots) = variables.roots(allows_default_file)
+            && let Some(roots) = variables.roots()
         {
-            let is_explicitly_optional = configured.has_mode && security == Security::Optional;
-            if roots.value.as_os_str() == "system" && !is_explicitly_optional {
-                security = Security::VerifiedName;
-                self.applied.push(roots.source);
-            } else if uses_root_file(security, &roots.value) {
-                security = security.max(Security::VerifiedChain);
+            if roots.value.as_os_str() == "system" {
+                let is_explicitly_optional = configured.has_mode && security == Security::Optional;
+                if !is_explicitly_optional {
+                    security = Security::VerifiedName;
+                    self.applied.push(roots.source);
+                }
+            } else if security >= Security::VerifiedChain || (configured.settings.is_some() && roots.value.exists()) {
+                // If the file exists, libpq verifies the chain in every mode. Optional TLS stays optional.
+                if security == Security::Encrypted {
+                    security = Security::VerifiedChain;
+                }
                 ca = Some(roots.value);
                 self.applied.push(roots.source);
             }
@@ -99,9 +115,9 @@ impl Environment {
             return Ok(configured.clone());
         }
         if security == Security::VerifiedChain && ca.is_none() {
-            return Err(refused("PGSSLMODE=verify-ca requires PGSSLROOTCERT or sslrootcert="));
+            return Err(refused(&format!("PGSSLMODE=verify-ca {NEEDS_ROOTS}")));
         }
-        let policy = configured.requiring(security, ca);
+        let policy = configured.raised_to(security, ca);
         if let Some(tls) = &policy.settings {
             check_tls(tls).map_err(|error| refused(&error.to_string()))?;
         }
@@ -109,21 +125,23 @@ impl Environment {
     }
 
     /// Returns the URL options that have the same effect as the variables. Adding them to the `configured` policy gives
-    /// the policy in `tls`, even where the variables are not set.
+    /// the guarantees of `tls`, even where the variables are not set. Stricter variables can still raise the mode.
     pub(crate) fn resolved_options(&self, configured: &TlsPolicy) -> ResolvedOptions {
         let mut resolved = ResolvedOptions::default();
         let Ok(policy) = &self.tls else { return resolved };
         let mut set = |name: &'static str, value: &str| resolved.for_lockctl.push((name, value.to_owned()));
-        let is_raised = policy.security() > configured.security();
-        if is_raised && !configured.has_mode {
-            // `require` also covers `VerifiedChain`, because it verifies the chain if there is a file of trusted
-            // certificates.
-            set("sslmode", if policy.security() == Security::VerifiedName { "verify-full" } else { "require" });
+        match policy.security() {
+            security if security == configured.security() => {}
+            Security::VerifiedName => set("sslmode", "verify-full"),
+            // Unlike `sslmode=require`, this does not override `PGSSLMODE`. It also covers `VerifiedChain`, because it
+            // verifies the chain if there is a file of trusted certificates.
+            _ => set("ssl", "true"),
         }
-        if !configured.has_roots {
+        // Optional TLS guarantees nothing, and `sslrootcert` would make it required.
+        if !configured.has_roots && policy.is_required {
             match policy.ca() {
                 Some(file) => set("sslrootcert", &file.to_string_lossy()),
-                None if is_raised && policy.security() == Security::VerifiedName => set("sslrootcert", "system"),
+                None if self.applied.contains(&"PGSSLROOTCERT") => set("sslrootcert", "system"),
                 None => {}
             }
         }
@@ -133,19 +151,39 @@ impl Environment {
         resolved
     }
 
-    /// Adds a hint to a failure to connect, which names the variables that may have caused it.
+    /// Adds a hint to a failure to connect, which names the variables or the default file that may have caused it.
     pub(crate) fn explain(&self, error: Error) -> Error {
         let message = error.to_string();
+        if let Some(file) = self.default_roots()
+            && TRUST_ERRORS.iter().any(|part| message.contains(part))
+        {
+            let hint = format!(
+                "as in libpq, only the authorities in {} are trusted: set sslmode=verify-full&sslrootcert=system for \
+                 those of the system, or pg_env=false to ignore that file and the PG* variables",
+                file.display()
+            );
+            return match error.kind() {
+                ErrorKind::InvalidConfig => Error::new(error.kind(), format!("{message}; {hint}")),
+                _ => error.with_rejection_hint(Some(&hint)),
+            };
+        }
+
         let is_about_password = message.contains("password") || message.contains("SASL");
+        let variables = Vec::from_iter(self.applied.iter().copied().filter(|source| *source != DEFAULT_ROOTS));
         let hint = if is_about_password && !self.password_sources.is_empty() {
             let sources = self.password_sources.join(" or ");
             format!("this client does not read {sources}: put the password into the URL, or set password_file=")
-        } else if !is_about_password && !self.applied.is_empty() {
-            format!("the environment sets {}; {OPT_OUT}", self.applied.join(" and "))
+        } else if !is_about_password && !variables.is_empty() {
+            format!("the environment sets {}; {OPT_OUT}", variables.join(" and "))
         } else {
             return error;
         };
         error.with_rejection_hint(Some(&hint))
+    }
+
+    /// Returns libpq's default file of trusted certificates, if it is in use.
+    fn default_roots(&self) -> Option<&Path> {
+        if self.applied.contains(&DEFAULT_ROOTS) { self.tls.as_ref().ok()?.ca() } else { None }
     }
 
     pub(crate) fn findings(&self) -> Vec<Finding> {
@@ -162,13 +200,18 @@ impl Environment {
     }
 }
 
-/// Whether libpq would verify the server's certificate chain against `file`.
-fn uses_root_file(security: Security, file: &Path) -> bool {
-    match security {
-        Security::Optional => false,
-        Security::Encrypted => file.exists(),
-        Security::VerifiedChain | Security::VerifiedName => true,
+/// Reads a variable of this process. As in libpq, the user's account supplies the home directory if `HOME` is not set.
+fn process_variable(name: &str) -> Option<OsString> {
+    if name == "HOME" { env::home_dir().map(OsString::from) } else { env::var_os(name) }
+}
+
+/// Refuses `sslmode=verify-ca` without a file. The system's authorities sign a certificate for the owner of any domain,
+/// so such a certificate proves nothing unless its name is verified.
+fn check_roots(policy: TlsPolicy) -> Result<TlsPolicy> {
+    if policy.security() == Security::VerifiedChain && policy.ca().is_none() {
+        return Err(Error::new(ErrorKind::InvalidConfig, format!("sslmode=verify-ca {NEEDS_ROOTS}")));
     }
+    Ok(policy)
 }
 
 #[cfg(test)]
@@ -176,7 +219,7 @@ fn uses_root_file(security: Security, file: &Path) -> bool {
 mod tests {
     use std::fs;
 
-    use lock_core::ErrorKind;
+    use lock_core::Tls;
 
     use super::*;
 
@@ -196,18 +239,21 @@ mod tests {
 
     /// See <https://github.com/brianc/node-postgres/issues/3355>.
     #[test]
-    fn with_tls_overrides_the_url_and_the_variables() {
+    fn with_tls_trusts_its_own_file_or_else_the_earlier_roots() {
         let lookup = |name: &str| match name {
             "PGSSLMODE" => Some("require".into()),
             "PGSSLROOTCERT" => Some("/other".into()),
             _ => None,
         };
-        for options in ["sslmode=require", "sslmode=verify-ca&sslrootcert=/old", "sslmode=disable"] {
-            for ca in [Some("/own"), None] {
-                let tls = match ca {
-                    Some(file) => lock_core::Tls::new().with_ca(file),
-                    None => lock_core::Tls::new(),
-                };
+        for (options, earlier) in [
+            ("sslmode=disable", Some("/other")),
+            ("sslmode=no-verify", Some("/other")),
+            ("sslmode=verify-full", Some("/other")),
+            ("sslmode=verify-ca&sslrootcert=/old", Some("/old")),
+            ("sslrootcert=system", None),
+            ("pg_env=false", None),
+        ] {
+            for (tls, ca) in [(Tls::new().with_ca("/own"), Some("/own")), (Tls::new(), earlier)] {
                 let config = config(options).with_tls(tls);
                 let policy = Environment::with(&config, &Variables { lookup: &lookup }).tls.unwrap();
                 let found = policy.ca().and_then(Path::to_str);
@@ -221,7 +267,10 @@ mod tests {
         use Security::{Encrypted, Optional, VerifiedChain, VerifiedName};
         for (options, variables, security, ca, warnings) in [
             ("", "PGSSLMODE= PGHOST=other", Optional, None, 0),
-            ("", "PGSSLMODE=disable PGSSLROOTCERT=/ PGSSLCRL=/crl", Optional, None, 0),
+            ("", "PGSSLMODE=disable PGSSLROOTCERT=/ PGSSLCRL=/crl", Optional, Some("/"), 0),
+            ("sslmode=disable", "PGSSLROOTCERT=/", Optional, None, 0),
+            ("sslmode=verify-ca", "PGSSLROOTCERT=/ca", VerifiedChain, Some("/ca"), 0),
+            ("ssl=true", "PGSSLMODE=verify-full", VerifiedName, None, 0),
             ("", "PGSSLMODE=require PGSSLROOTCERT=/missing", Encrypted, None, 0),
             ("", "PGREQUIRESSL=1", Encrypted, None, 0),
             ("", "PGSSLMODE=require PGSSLROOTCERT=/", VerifiedChain, Some("/"), 0),
@@ -256,27 +305,14 @@ mod tests {
     }
 
     #[test]
-    fn the_resolved_options_give_the_same_policy_without_the_variables() {
-        let summary = |policy: TlsPolicy| (policy.security(), policy.channel_binding, policy.ca().map(PathBuf::from));
-        let modes = ["sslmode=disable", "sslmode=require", "sslmode=verify-full", "ssl=true", "tls_verify=false"];
-        for options in modes.into_iter().chain(["port=1", "sslrootcert=/own", "ca=/own", "tls_server_name=db"]) {
-            for variables in [
-                "",
-                "PGSSLMODE=require PGCHANNELBINDING=require",
-                "PGSSLMODE=require PGSSLROOTCERT=/",
-                "PGSSLMODE=verify-ca PGSSLROOTCERT=/ca",
-                "PGSSLMODE=verify-full",
-                "PGSSLMODE=verify-full PGSSLROOTCERT=/ca",
-                "PGSSLROOTCERT=system",
-            ] {
-                let outer = environment(options, variables);
-                let mut nested = options.to_owned();
-                for (name, value) in outer.resolved_options(&config(options).tls).for_lockctl {
-                    nested += &format!("&{name}={value}");
-                }
-                let inner = environment(&nested, "");
-                assert_eq!(summary(inner.tls.unwrap()), summary(outer.tls.unwrap()), "{nested} {variables}");
-            }
+    fn verify_ca_never_trusts_the_authorities_of_the_system() {
+        for (options, variables) in [
+            ("sslmode=verify-ca", ""),
+            ("sslmode=verify-ca", "PGSSLMODE=verify-full"),
+            ("sslmode=verify-ca&pg_env=false", "PGSSLROOTCERT=/ca"),
+        ] {
+            let error = environment(options, variables).tls.unwrap_err().to_string();
+            assert!(error.starts_with("sslmode=verify-ca requires sslrootcert="), "{error}");
         }
     }
 
@@ -307,10 +343,12 @@ mod tests {
         let root = home.path().join(".postgresql/root.crt");
         fs::create_dir(root.parent().unwrap()).unwrap();
         fs::write(&root, "").unwrap();
+        fs::write(root.with_extension("crl"), "").unwrap();
         fs::write(home.path().join(".pgpass"), "").unwrap();
         let environment = environment("", &format!("HOME={} PGSSLMODE=require", home.path().display()));
         let error = environment.explain(Error::new(ErrorKind::Denied, "the server requires a password"));
         assert!(error.to_string().contains("does not read ~/.pgpass"), "{error}");
+        assert!(matches!(environment.ignored[..], [warning] if warning.contains("root.crl")));
         let policy = environment.tls.unwrap();
         assert_eq!((policy.security(), policy.settings.unwrap().ca()), (Security::VerifiedChain, Some(&*root)));
     }

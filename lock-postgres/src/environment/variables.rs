@@ -9,6 +9,9 @@ use crate::tls::{Security, TlsPolicy};
 
 pub(super) const OPT_OUT: &str = "if the PG* variables are meant only for other programs, add pg_env=false to the URL";
 
+/// The name of libpq's default file of trusted certificates, as a [`Setting::source`].
+pub(super) const DEFAULT_ROOTS: &str = "~/.postgresql/root.crt";
+
 pub(super) struct Variables<'a> {
     /// Returns the value of a variable.
     pub(super) lookup: &'a dyn Fn(&str) -> Option<OsString>,
@@ -38,15 +41,16 @@ impl Variables<'_> {
     }
 
     /// Returns the trusted certificates: a file, or `system`.
-    pub(super) fn roots(&self, allows_default_file: bool) -> Option<Setting<PathBuf>> {
+    pub(super) fn roots(&self) -> Option<Setting<PathBuf>> {
         if let Some(value) = self.get("PGSSLROOTCERT") {
             return Some(Setting { value: value.into(), source: "PGSSLROOTCERT" });
         }
-        if !allows_default_file {
-            return None;
-        }
         let value = self.default_file(".postgresql/root.crt", "postgresql/root.crt")?;
-        Some(Setting { value, source: "~/.postgresql/root.crt" })
+        Some(Setting { value, source: DEFAULT_ROOTS })
+    }
+
+    pub(super) fn has_default_revocation_list(&self) -> bool {
+        self.default_file(".postgresql/root.crl", "postgresql/root.crl").is_some()
     }
 
     pub(super) fn requires_channel_binding(&self) -> Result<bool> {

@@ -193,7 +193,6 @@ mod tests {
             ("postgres:///shop?host=a:5432", "without ports"),
             ("postgres://a,b,c/shop?port=1,2", "once or for each host"),
             ("postgres://db/shop?sslmode=s3cret", "expected disable, allow"),
-            ("postgres://db/shop?sslmode=verify-ca", "requires sslrootcert="),
             ("postgres://db/shop?sslmode=disable&ca=/ca", "contradicts"),
             ("postgres://db/shop?sslmode=verify-full&tls_verify=false", "contradicts"),
             ("postgres://db/shop?sslmode=disable&ssl=true", "contradicts"),

@@ -15,20 +15,19 @@ const MODES: [&str; 7] = ["disable", "allow", "prefer", "require", "no-verify", 
 const SYSTEM_ROOTS: &str = "system";
 
 pub(super) fn read(settings: &mut Settings<'_>) -> Result<TlsPolicy> {
-    let stated_mode = read_stated_mode(settings)?;
+    let sslmode = choice(settings, "sslmode", &MODES)?;
+    let stated_mode = read_switch(settings, sslmode)?;
     let verification = Verification::read(settings)?;
     let tls = verification.apply_to(read_identity(settings)?);
 
     let mode = reconcile(settings, stated_mode, &verification)?;
     let has_roots = verification.roots.is_some();
-    if mode == Some("verify-ca") && !has_roots {
-        return Err(settings.invalid("sslmode=verify-ca requires sslrootcert="));
-    }
     let mut policy = policy_for(mode.unwrap_or("prefer"), tls, has_roots);
     if let Some(tls) = &policy.settings {
         check_tls(tls)?;
     }
-    policy.has_mode = mode.is_some();
+    let has_only_switch = sslmode.is_none() && mode == Some("require");
+    policy.has_mode = mode.is_some() && !has_only_switch;
     policy.has_roots = has_roots || mode == Some("no-verify");
 
     policy.channel_binding = match choice(settings, "channel_binding", &["disable", "prefer", "require"])? {
@@ -47,9 +46,8 @@ pub(super) fn read(settings: &mut Settings<'_>) -> Result<TlsPolicy> {
     Ok(policy)
 }
 
-/// Reads `sslmode`, and the switch `ssl` of other drivers.
-fn read_stated_mode<'a>(settings: &mut Settings<'a>) -> Result<Option<&'a str>> {
-    let mode = choice(settings, "sslmode", &MODES)?;
+/// Reads the switch `ssl` of other drivers, and combines it with the `mode` of `sslmode`.
+fn read_switch<'a>(settings: &mut Settings<'a>, mode: Option<&'a str>) -> Result<Option<&'a str>> {
     let Some(switch) = choice(settings, "ssl", &["true", "1", "require", "false", "0"])? else { return Ok(mode) };
     let switch_requires_tls = !matches!(switch, "false" | "0");
     let Some(mode) = mode else {
@@ -145,6 +143,7 @@ fn policy_for(mode: &str, tls: Tls, has_roots: bool) -> TlsPolicy {
     match mode {
         "disable" => TlsPolicy::disabled(),
         "verify-full" => TlsPolicy::required(tls),
+        "verify-ca" => TlsPolicy { checks_name: false, ..TlsPolicy::required(tls) },
         "no-verify" => TlsPolicy::required(tls.without_verification()),
         // If the URL names trusted certificates, all remaining modes act as `verify-ca`. This differs from libpq for
         // `prefer`: libpq would fall back to plain text, which defeats the verification.

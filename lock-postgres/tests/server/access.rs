@@ -99,6 +99,36 @@ pub(crate) async fn the_setters_replace_the_tls_mode_and_the_credentials_of_the_
     assert!(error.to_string().contains("trusted authority"), "{error:?}");
 }
 
+pub(crate) async fn with_tls_keeps_the_authority_and_the_channel_binding_of_the_url() {
+    let trusted = certificates();
+    let server = start_with_tls(&trusted, "hostssl all all all password").await;
+    let ca = trusted.path().join("ca.pem");
+    let url = format!("postgres://app:word@{}/postgres?sslrootcert={}", server.address(), ca.display());
+    let open = |url: &str| PostgresBackend::new(config(url).with_tls(Tls::new()));
+    Claim::on_trial().try_out(&open(&url)).await.unwrap();
+    let error = Claim::on_trial().try_out(&open(&format!("{url}&channel_binding=require"))).await.unwrap_err();
+    assert!(error.to_string().contains("channel binding"), "{error:?}");
+}
+
+/// Before version 3.2, OpenSSL writes an X.509 version 1 certificate for a request without extensions.
+pub(crate) async fn a_version_1_certificate_needs_the_signature_of_the_authority() {
+    // The two authorities have the same name.
+    let directory = certificates();
+    let other = certificates();
+    let script =
+        "openssl req -new -key key.pem -subj /CN=db | openssl x509 -req -CA ca.pem -CAkey ca.key -out cert.pem";
+    let output = Command::new("sh").args(["-c", script]).current_dir(&directory).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let server = start_with_tls(&directory, "hostssl all all all scram-sha-256").await;
+    let url = |mode: &str, authority: &TempDir| {
+        let ca = authority.path().join("ca.pem");
+        format!("postgres://app:word@{}/postgres?sslmode={mode}&sslrootcert={}", server.address(), ca.display())
+    };
+    try_lock(&url("verify-ca", &directory)).await.unwrap();
+    assert_fails(&url("verify-ca", &other), ErrorKind::Denied, "the server's certificate").await;
+    assert_fails(&url("verify-full", &directory), ErrorKind::Denied, "the server's certificate").await;
+}
+
 pub(crate) async fn channel_binding_works_and_can_be_required() {
     for hash in ["-sha256", "-sha384", "-sha512"] {
         let directory = TempDir::new().unwrap();
