@@ -109,7 +109,9 @@ pub(crate) fn with_permission_hint(error: Error) -> Error {
     if !has_code(&error, &[SqlState::INSUFFICIENT_PRIVILEGE]) {
         return error;
     }
-    let hint = "apply the SQL that `lockctl schema` prints, or only its GRANT statements if the lock tables exist";
+    let hint = "apply the SQL that `lockctl schema` prints, or only its GRANT statements if the lock tables exist; if \
+                each job has a new role, make their group role the owner instead: run `REASSIGN OWNED BY FIRST_ROLE TO \
+                GROUP_ROLE` in this database, and add `options=-c%20role%3DGROUP_ROLE` to the URL";
     let mut explained = Error::new(error.kind(), format!("{error}; {hint}"));
     if !error.had_no_effect() {
         explained = explained.with_possible_effect();

@@ -60,6 +60,7 @@ fn main() -> ExitCode {
         guest::no_table_is_created_in_a_publication,
         guest::only_an_acquire_or_a_watermark_creates_the_schema,
         schema::a_client_outlives_its_schema,
+        schema::a_new_role_for_each_job_works_after_the_advice_of_the_error,
         schema::a_newer_or_incomplete_schema_is_explained,
         schema::a_role_without_ddl_permission_works_after_the_printed_sql,
         schema::a_role_needs_only_its_own_empty_schema,

@@ -46,6 +46,32 @@ pub(crate) async fn a_role_without_ddl_permission_works_after_the_printed_sql() 
     try_lock(&other).await.unwrap();
 }
 
+/// A secrets manager such as Vault creates a role for each job, and drops it afterwards.
+pub(crate) async fn a_new_role_for_each_job_works_after_the_advice_of_the_error() {
+    let server = start(&[]).await;
+    sql(&server, "CREATE ROLE jobs; GRANT CREATE ON DATABASE postgres TO jobs").await;
+    for role in ["first", "second", "third"] {
+        sql(&server, &format!("CREATE USER {role} PASSWORD 'word' IN ROLE jobs")).await;
+    }
+    let url = |role: &str, options: &str| format!("postgres://{role}:word@{}/postgres?{options}", server.address());
+    try_lock(&url("first", "")).await.unwrap();
+
+    let error = try_lock(&url("second", "")).await.unwrap_err().to_string();
+    let advice = error.replace("FIRST_ROLE", "first").replace("GROUP_ROLE", "jobs");
+    let quoted = Vec::from_iter(advice.split('`').skip(1).step_by(2));
+    let [.., statement, option] = quoted[..] else { panic!("{error}") };
+    sql(&server, &format!("{statement}; DROP ROLE first")).await;
+    // The manual says that existing tables need no option.
+    try_lock(&url("second", "")).await.unwrap();
+
+    // With the option, no job's role owns anything, not even a schema that it has created.
+    for role in ["second", "third"] {
+        try_lock(&url(role, option)).await.unwrap();
+        try_lock(&url(role, &format!("{option}&lock_schema=new"))).await.unwrap();
+        sql(&server, &format!("DROP ROLE {role}")).await;
+    }
+}
+
 pub(crate) async fn a_schema_gains_the_second_procedure_and_works_without_it() {
     let server = start(&[]).await;
     sql(&server, "CREATE USER app PASSWORD 'word'; ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON ROUTINES FROM PUBLIC")
