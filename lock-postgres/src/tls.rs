@@ -89,9 +89,9 @@ impl TlsPolicy {
         }
     }
 
-    /// Returns a copy of this policy with the level `security`, which verifies the chain at every level if there is a
-    /// `ca`. Without one, the levels that verify trust the system's root certificates.
-    pub(crate) fn raised_to(&self, security: Security, ca: Option<PathBuf>) -> Self {
+    /// Returns a copy of this policy that requires TLS at the level `security`. If `ca` is `None`, the new policy
+    /// trusts the system's root certificates.
+    pub(crate) fn requiring(&self, security: Security, ca: Option<PathBuf>) -> Self {
         let old = self.settings.clone().unwrap_or_default();
         let mut tls = Tls::new();
         if let Some(ca) = ca {
@@ -103,29 +103,20 @@ impl TlsPolicy {
         if let Some((certificate, key)) = old.identity() {
             tls = tls.with_identity(certificate, key);
         }
-        if security < Security::VerifiedChain && tls.ca().is_none() {
+        if security < Security::VerifiedChain {
             tls = tls.without_verification();
         }
-        Self {
-            settings: Some(tls),
-            is_required: security > Security::Optional,
-            checks_name: security == Security::VerifiedName,
-            ..*self
-        }
+        Self { settings: Some(tls), is_required: true, checks_name: security == Security::VerifiedName, ..*self }
     }
 
     /// Reads the certificates for a connection to `host`.
     pub(crate) async fn load(&self, loader: &TlsLoader, host: &str) -> Result<Handshake> {
-        let loaded = if self.checks_name {
-            loader.load(self.settings.as_ref(), host).await
+        let client = if self.checks_name {
+            loader.load(self.settings.as_ref(), host).await?
         } else {
-            loader.load_for_any_name(self.settings.as_ref(), host).await
+            loader.load_for_any_name(self.settings.as_ref(), host).await?
         };
-        match loaded {
-            // As in libpq, an unusable file of root certificates leaves optional TLS with plain text.
-            Err(_) if !self.is_required && self.ca().is_some() => Ok(Handshake::disabled()),
-            loaded => Ok(Handshake { client: loaded?.map(|client| client.with_alpn("postgresql")) }),
-        }
+        Ok(Handshake { client: client.map(|client| client.with_alpn("postgresql")) })
     }
 }
 

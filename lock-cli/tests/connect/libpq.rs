@@ -34,21 +34,20 @@ async fn start() -> (Server, Shell) {
     (server, shell)
 }
 
-fn url(address: SocketAddr, role: &str, options: &str) -> String {
-    format!("postgres://{role}@{address}/postgres?{options}")
+fn url(address: SocketAddr, options: &str) -> String {
+    format!("postgres://strict@{address}/postgres?{options}")
 }
 
-pub(crate) async fn the_default_root_certificate_applies_in_every_mode() {
+pub(crate) async fn the_default_root_certificate_applies_whenever_tls_is_required() {
     let (server, shell) = start().await;
-    let strict = |options: &str| url(server.address(), "strict", options);
-    let lenient = url(server.address(), "postgres", "");
+    let strict = |options: &str| url(server.address(), options);
     // The system trusts the server's authority.
     let run =
         |file: &str| format!(r#"cp {file} {DEFAULT_FILE}; SSL_CERT_FILE=right.crt lockctl run --url "$1" a true"#);
     let path = shell.directory().join(DEFAULT_FILE).display().to_string();
     let opt_outs = ["sslmode=verify-full&sslrootcert=system", "pg_env=false"];
 
-    for mode in ["prefer", "require", "verify-ca", "verify-full"] {
+    for mode in ["require", "verify-ca", "verify-full"] {
         let url = strict(&format!("sslmode={mode}"));
         let error = shell.expect(&run("wrong.crt"), &url, 77, &path).await;
         assert!(opt_outs.iter().all(|options| error.contains(options)), "{error}");
@@ -59,8 +58,8 @@ pub(crate) async fn the_default_root_certificate_applies_in_every_mode() {
         for options in opt_outs {
             shell.expect(&run(file), &strict(options), 0, "").await;
         }
-        // Optional TLS falls back to plain text.
-        shell.expect(&run(file), &lenient, 0, "").await;
+        // The file does not turn optional TLS into plain text, which the server would refuse.
+        shell.expect(&run(file), &strict(""), 0, "").await;
     }
 }
 
@@ -81,10 +80,10 @@ impl Setting {
     }
 }
 
-/// Leaves out `PGSSLMODE=disable`, since no variable makes lockctl less secure.
+/// Leaves out optional TLS and `PGSSLMODE=disable`, with which psql chooses plain text where lockctl keeps TLS.
 fn modes() -> Vec<Setting> {
-    let mut modes = vec![Setting::default()];
-    for mode in ["allow", "prefer", "require", "verify-ca", "verify-full"] {
+    let mut modes = Vec::new();
+    for mode in ["require", "verify-ca", "verify-full"] {
         modes.push(Setting::options(format!("sslmode={mode}")));
         modes.push(Setting::commands(format!("export PGSSLMODE={mode};")));
     }
@@ -116,7 +115,7 @@ pub(crate) async fn lockctl_accepts_the_same_servers_as_psql() {
         for mode in modes() {
             for authority in authorities() {
                 let options = format!("{}&{}", mode.options, authority.options);
-                let url = url(server.address(), "strict", options.trim_matches('&')).replace("127.0.0.1", host);
+                let url = url(server.address(), options.trim_matches('&')).replace("127.0.0.1", host);
                 let setup = format!("rm -f {DEFAULT_FILE}; {} {}", mode.commands, authority.commands);
                 let (expected, reason) = shell.run(&format!(r#"{setup} {psql} -Xw "$1" -c 'SELECT 1'"#), &url).await;
                 let (found, output) = shell.run(&format!(r#"{setup} lockctl list --url "$1""#), &url).await;

@@ -35,7 +35,7 @@ pub(crate) fn register(tests: &mut Tests) {
         environment::a_failed_login_mentions_pgpassword,
         environment::a_job_is_warned_about_locks_in_another_schema,
         environment::pgsslmode_applies_unless_the_url_overrides_it,
-        libpq::the_default_root_certificate_applies_in_every_mode,
+        libpq::the_default_root_certificate_applies_whenever_tls_is_required,
     ];
     tests.add(Some(POSTGRES), on_postgres);
     tests.add(Some(POSTGRES), Extra::POSTGRES.tests(tests![libpq::lockctl_accepts_the_same_servers_as_psql]));

@@ -17,8 +17,8 @@ use self::variables::{DEFAULT_ROOTS, OPT_OUT, Variables, refused};
 use crate::PostgresConfig;
 use crate::tls::{Security, TlsPolicy};
 
-/// Parts of the errors that a file of trusted certificates can cause. The last two follow a fallback to plain text.
-const TRUST_ERRORS: [&str; 4] = ["the server's certificate", "PEM file", "no encryption", "channel binding"];
+/// Parts of the errors that a file of trusted certificates can cause.
+const TRUST_ERRORS: [&str; 2] = ["the server's certificate", "PEM file"];
 
 const NEEDS_ROOTS: &str = "requires sslrootcert=, PGSSLROOTCERT or ~/.postgresql/root.crt";
 
@@ -101,11 +101,8 @@ impl Environment {
                     security = Security::VerifiedName;
                     self.applied.push(roots.source);
                 }
-            } else if security >= Security::VerifiedChain || (configured.settings.is_some() && roots.value.exists()) {
-                // If the file exists, libpq verifies the chain in every mode. Optional TLS stays optional.
-                if security == Security::Encrypted {
-                    security = Security::VerifiedChain;
-                }
+            } else if uses_root_file(security, &roots.value) {
+                security = security.max(Security::VerifiedChain);
                 ca = Some(roots.value);
                 self.applied.push(roots.source);
             }
@@ -117,7 +114,7 @@ impl Environment {
         if security == Security::VerifiedChain && ca.is_none() {
             return Err(refused(&format!("PGSSLMODE=verify-ca {NEEDS_ROOTS}")));
         }
-        let policy = configured.raised_to(security, ca);
+        let policy = configured.requiring(security, ca);
         if let Some(tls) = &policy.settings {
             check_tls(tls).map_err(|error| refused(&error.to_string()))?;
         }
@@ -137,8 +134,7 @@ impl Environment {
             // verifies the chain if there is a file of trusted certificates.
             _ => set("ssl", "true"),
         }
-        // Optional TLS guarantees nothing, and `sslrootcert` would make it required.
-        if !configured.has_roots && policy.is_required {
+        if !configured.has_roots {
             match policy.ca() {
                 Some(file) => set("sslrootcert", &file.to_string_lossy()),
                 None if self.applied.contains(&"PGSSLROOTCERT") => set("sslrootcert", "system"),
@@ -197,6 +193,16 @@ impl Environment {
             findings.push(Finding::warning("environment", *reason, consequence, &remedy));
         }
         findings
+    }
+}
+
+/// Whether the server's certificate chain is verified against `file`.
+fn uses_root_file(security: Security, file: &Path) -> bool {
+    match security {
+        // libpq would verify the chain, and continue in plain text if that fails. Unverified TLS is safer than that.
+        Security::Optional => false,
+        Security::Encrypted => file.exists(),
+        Security::VerifiedChain | Security::VerifiedName => true,
     }
 }
 
@@ -267,7 +273,7 @@ mod tests {
         use Security::{Encrypted, Optional, VerifiedChain, VerifiedName};
         for (options, variables, security, ca, warnings) in [
             ("", "PGSSLMODE= PGHOST=other", Optional, None, 0),
-            ("", "PGSSLMODE=disable PGSSLROOTCERT=/ PGSSLCRL=/crl", Optional, Some("/"), 0),
+            ("", "PGSSLMODE=disable PGSSLROOTCERT=/ PGSSLCRL=/crl", Optional, None, 0),
             ("sslmode=disable", "PGSSLROOTCERT=/", Optional, None, 0),
             ("sslmode=verify-ca", "PGSSLROOTCERT=/ca", VerifiedChain, Some("/ca"), 0),
             ("ssl=true", "PGSSLMODE=verify-full", VerifiedName, None, 0),
