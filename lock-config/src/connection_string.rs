@@ -30,7 +30,8 @@ pub(crate) fn with_equivalent(error: Error, text: &str) -> Error {
     // The Sentinel URLs of Lettuce and Celery do not parse, and Celery's has no service name. So suggest a template
     // rather than a translated URL.
     if ["redis-sentinel://", "rediss-sentinel://", "sentinel://"].iter().any(|form| text.trim().starts_with(form)) {
-        let url = "redis+sentinel://[:PASSWORD@]HOST:PORT,HOST:PORT/SERVICE[/DATABASE]";
+        let scheme = if text.trim().starts_with("rediss") { "rediss" } else { "redis" };
+        let url = format!("{scheme}+sentinel://[:PASSWORD@]HOST:PORT,HOST:PORT/SERVICE[/DATABASE]");
         return Error::new(error.kind(), format!("{error}; for Redis Sentinel, write {url}"));
     }
     if is_postgres_variant(text.trim()) {
@@ -139,9 +140,10 @@ impl ConnectionString {
 
     /// Adds the options of StackExchange.Redis. Returns `None` if they are not recognized or cannot be translated.
     fn add_redis_options(&mut self, options: &[&str]) -> Option<()> {
+        // As in that library, the last value of a repeated option applies.
         let value_of = |wanted: &str| {
             let mut pairs = options.iter().filter_map(|option| option.split_once('='));
-            pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case(wanted)).map(|(_, value)| value.trim())
+            pairs.rfind(|(name, _)| name.trim().eq_ignore_ascii_case(wanted)).map(|(_, value)| value.trim())
         };
         let is_recognized =
             self.scheme.as_deref().is_none_or(is_redis) && REDIS_OPTIONS.iter().any(|name| value_of(name).is_some());

@@ -150,6 +150,7 @@ pub(crate) async fn other_connection_strings_get_an_equivalent_url() {
         ("etcd://a, b", "etcd://a,b"),
         ("etcd://me:x@a,etcd://me:x@b", "etcd://USER:PASSWORD@a,b"),
         ("a,password=x=,ssl=True,abortConnect=False", "rediss://:PASSWORD@a:6380"),
+        ("a,ssl=false,ssl=true", "rediss://a:6380"),
         ("redis://a,user=me,password=x,defaultDatabase=2", "redis://USER:PASSWORD@a/2"),
         ("a,b:7,serviceName=main,ssl=true,defaultDatabase=2", "rediss+sentinel://a,b:7/main/2"),
         ("a,serviceName=main,password=x", "redis+sentinel://:PASSWORD@a/main?sentinel_password=PASSWORD"),
@@ -163,6 +164,7 @@ pub(crate) async fn other_connection_strings_get_an_equivalent_url() {
     for pasted in ["redis-sentinel://x@a,b/0#main", "sentinel://:x@a;sentinel://:x@b", "sentinel://a"] {
         shell.acquire(pasted, 78, "for Redis Sentinel, write redis+sentinel://").await;
     }
+    shell.acquire("rediss-sentinel://x@a,b/0#main", 78, "for Redis Sentinel, write rediss+sentinel://").await;
     for pasted in ["jdbc:postgresql://a/b", "postgresql+asyncpg://a/b", "host=a dbname=b", "postgres://%2Frun/b"] {
         shell.acquire(pasted, 78, "for PostgreSQL, write postgres://").await;
     }
