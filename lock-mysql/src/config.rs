@@ -4,32 +4,18 @@ use std::time::Duration;
 use lock_core::{Address, Error, ErrorKind, LockUrl, Password, Result, Secret, Settings, Tls};
 use lock_net::check_tls;
 
-use crate::sql;
 use crate::tls_options::{self, aliased_flag};
 use crate::tls_policy::TlsPolicy;
+use crate::{ignored_options, sql};
 
 const DEFAULT_PORT: u16 = 3306;
 
 /// The host of an account that may connect from anywhere.
 const ANY_HOST: &str = "%";
 
-/// The URL options of other drivers that are accepted and ignored, since they concern only an application's own
-/// connections.
-const IGNORED: &str = "allowMultiQueries allowNativePasswords allowPublicKeyRetrieval atomic_requests auth_plugin \
-    autocommit autoReconnect binary_prefix cachePrepStmts characterEncoding characterSetResults charset \
-    checkout_timeout clientFoundRows collation compress conn_max_age connection_limit connectionCollation \
-    connectionLimit connectionTimeZone connectTimeout createDatabaseIfNotExist dateStrings decimalNumbers encoding \
-    idle_timeout init_command interpolateParams loc local_infile max_connections maxAllowedPacket \
-    maxReconnects multipleStatements multiStatements nullCatalogMeansCurrent nullDatabaseMeansCurrent parseTime pool \
-    pool_size pool_timeout prepared_statements prepStmtCacheSize prepStmtCacheSqlLimit queueLimit read_timeout \
-    readTimeout reaping_frequency reconnect rejectReadOnly rewriteBatchedStatements serverTimezone serverVersion \
-    sessionVariables socket_timeout socketTimeout sql_mode statement-cache-capacity supportBigNumbers tcpKeepAlive \
-    time-zone time_zone timeout timezone tinyInt1isBit use_pure use_unicode useCursorFetch \
-    useJDBCCompliantTimezoneShift useLegacyDatetimeCode useServerPrepStmts useUnicode waitForConnections \
-    write_timeout writeTimeout zeroDateTimeBehavior";
-
-/// The names of `allow_cleartext` in Go, Ruby and the `mysql` client.
-const CLEARTEXT_ALIASES: [&str; 3] = ["allowCleartextPasswords", "enable_cleartext_plugin", "enable-cleartext-plugin"];
+/// The names of `allow_cleartext` in Go, Ruby, the `mysql` client and Node.js.
+const CLEARTEXT_ALIASES: [&str; 4] =
+    ["allowCleartextPasswords", "enable_cleartext_plugin", "enable-cleartext-plugin", "enableCleartextPlugin"];
 
 /// The servers and the database of a [`MySqlBackend`](crate::MySqlBackend), and its options.
 #[derive(Clone, Debug)]
@@ -94,10 +80,7 @@ impl MySqlConfig {
             clock_skew: lock_record::clock_skew(&mut settings, Duration::ZERO)?,
         };
 
-        // Read each ignored option, so that `finish` does not report it as unknown.
-        for option in IGNORED.split(' ') {
-            settings.unlisted(option);
-        }
+        ignored_options::accept(&mut settings);
         settings.name_location("a separate database");
         settings.refuse_lock_delay("remove it: MySQL keeps its locks across a restart")?;
         settings.finish()?;

@@ -28,6 +28,7 @@ mod connection;
 mod dial;
 mod error;
 mod handshake;
+mod ignored_options;
 mod pool;
 mod preflight;
 mod session;

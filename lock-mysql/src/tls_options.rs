@@ -1,4 +1,7 @@
 //! Reads the TLS options of a URL, in the spellings of MySQL's drivers.
+//!
+//! Only an explicit opt-out may lower what another option verifies. lock-cli's test `tls_pairs` checks that for each
+//! name and value that this file has as a string literal, so define every spelling here.
 use lock_core::{LockUrl, Result, Settings, Tls};
 use lock_net::check_tls;
 
@@ -25,6 +28,9 @@ struct TlsOptions {
     /// Whether the CA file is given as `ca` or `ssl_ca`. These two spellings imply that the host name is verified too,
     /// whereas the other spellings imply only `VERIFY_CA`.
     ca_implies_name: bool,
+    /// Whether a CA file applies even if `verifies` is false. That is so for Ruby's `sslverify`, with which MySQL's C
+    /// library skips only the host name.
+    ca_always_applies: bool,
     files: Tls,
 }
 
@@ -32,11 +38,20 @@ impl TlsOptions {
     fn read(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Self> {
         let files = files(settings)?;
         let ca_implies_name = settings.unlisted("ca").is_some() || settings.unlisted("ssl_ca").is_some();
-        let named_mode = named_mode(settings)?;
-        let verifies = aliased_flag(settings, "tls_verify", &["ssl_verify_cert", "sslverify"])?;
-        let verifies_name = verifies_name(settings)?;
-        let jdbc_mode = jdbc_mode(url, settings)?;
-        Ok(Self { mode: named_mode.or(jdbc_mode), verifies, verifies_name, ca_implies_name, files })
+        let verifies_chain = aliased_flag(settings, "tls_verify", &["ssl_verify_cert", "verify_ca"])?;
+        let mut verifies = verifies_chain.or(unlisted_flag(settings, "sslverify")?);
+        // With this option, mysql_async verifies the server by default.
+        if unlisted_flag(settings, "require_ssl")? == Some(true) {
+            verifies = verifies.or(Some(true));
+        }
+        Ok(Self {
+            mode: stated_mode(url, settings, verifies)?,
+            verifies,
+            verifies_name: verifies_name(settings)?,
+            ca_implies_name,
+            ca_always_applies: verifies_chain.is_none(),
+            files,
+        })
     }
 
     /// Returns the mode that the options select together. The first rule that applies decides.
@@ -48,7 +63,7 @@ impl TlsOptions {
         let mode = if self.mode == Some(Mode::Disabled) {
             Mode::Disabled
         } else if self.verifies == Some(false) {
-            Mode::Required
+            if has_ca && self.ca_always_applies { Mode::VerifyCa } else { Mode::Required }
         } else if self.verifies_name == Some(false) && (has_ca || self.requests_verification()) {
             Mode::VerifyCa
         } else if self.requests_verification() || self.files.server_name().is_some() {
@@ -99,18 +114,14 @@ impl TlsOptions {
     }
 }
 
-/// Reads the two flags with which Python's drivers control the verification of the host name. If either is true, the
-/// name is verified. Both are ignored if `tls_verify` is set.
+/// Reads the flags with which Python's drivers and mysql_async control the verification of the host name. If any is
+/// true, the name is verified. All are ignored if `tls_verify` is set.
 fn verifies_name(settings: &mut Settings<'_>) -> Result<Option<bool>> {
-    let checks_hostname = unlisted_flag(settings, "ssl_check_hostname")?;
-    let verifies_identity = unlisted_flag(settings, "ssl_verify_identity")?;
-    if settings.unlisted("tls_verify").is_some() {
-        return Ok(None);
+    let mut verifies = None;
+    for name in ["ssl_check_hostname", "ssl_verify_identity", "verify_identity"] {
+        verifies = verifies.max(unlisted_flag(settings, name)?);
     }
-    if checks_hostname == Some(true) || verifies_identity == Some(true) {
-        return Ok(Some(true));
-    }
-    Ok(checks_hostname.or(verifies_identity))
+    Ok(if settings.unlisted("tls_verify").is_some() { None } else { verifies })
 }
 
 fn files(settings: &mut Settings<'_>) -> Result<Tls> {
@@ -134,8 +145,22 @@ fn files(settings: &mut Settings<'_>) -> Result<Tls> {
     Ok(tls)
 }
 
-fn named_mode(settings: &mut Settings<'_>) -> Result<Option<Mode>> {
+/// Returns the mode that `ssl-mode` and JDBC's older options state together. `verifies` is the value of `tls_verify`
+/// and its equivalents.
+fn stated_mode(url: &LockUrl, settings: &mut Settings<'_>, verifies: Option<bool>) -> Result<Option<Mode>> {
     let value = settings.aliased(&["ssl-mode", "ssl_mode", "sslmode", "sslMode", "ssl", "tls", "sslaccept"])?;
+    let named = named_mode(settings, value)?;
+    let older = jdbc_mode(url, settings, verifies)?;
+
+    // The stronger mode applies, unless the named one is an opt-out, or is Connector/J's replacement for its older
+    // options. MariaDB's driver allows neither exception.
+    let only_requests_tls =
+        value.is_some_and(|value| ["preferred", "prefer", "required", "require"].contains(&normalize(value).as_str()));
+    let is_exception = !only_requests_tls || settings.unlisted("sslMode").is_some();
+    Ok(if is_exception && url.scheme() != "jdbc+mariadb" { named.or(older) } else { named.max(older) })
+}
+
+fn named_mode(settings: &mut Settings<'_>, value: Option<&str>) -> Result<Option<Mode>> {
     let is_disabled = unlisted_flag(settings, "ssl_disabled")? == Some(true);
     match value {
         Some(_) if is_disabled => Err(settings.invalid("both ssl-mode= and ssl_disabled= are set; keep one of them")),
@@ -145,35 +170,40 @@ fn named_mode(settings: &mut Settings<'_>) -> Result<Option<Mode>> {
     }
 }
 
-/// Reads the options that JDBC's drivers had before `sslMode` was introduced. As in those drivers, they apply only if
-/// `named_mode` finds no mode.
-fn jdbc_mode(url: &LockUrl, settings: &mut Settings<'_>) -> Result<Option<Mode>> {
+/// Reads the options that JDBC's drivers had before `sslMode` was introduced.
+fn jdbc_mode(url: &LockUrl, settings: &mut Settings<'_>, verifies: Option<bool>) -> Result<Option<Mode>> {
     let use_ssl = settings.unlisted("useSSL").or_else(|| settings.unlisted("useSsl"));
-    let is_required = unlisted_flag(settings, "requireSSL")? == Some(true);
     let trusts_any_certificate = unlisted_flag(settings, "trustServerCertificate")?;
-    let verifies = unlisted_flag(settings, "verifyServerCertificate")?.or(trusts_any_certificate.map(|trusts| !trusts));
-    let mode = use_ssl.map(|value| parse_mode(settings, value)).transpose()?;
+    let is_required = unlisted_flag(settings, "requireSSL")? == Some(true) || trusts_any_certificate == Some(false);
+    let verifies_certificate =
+        unlisted_flag(settings, "verifyServerCertificate")?.or(trusts_any_certificate.map(|trusts| !trusts));
+    let mut mode = use_ssl.map(|value| parse_mode(settings, value)).transpose()?;
 
     if mode == Some(Mode::Disabled) {
         return Ok(mode);
     }
-    if verifies == Some(true) {
+    if verifies_certificate == Some(true) {
         return Ok(Some(Mode::VerifyIdentity));
     }
-    // `parse_mode` turns `useSSL=true` into `VerifyIdentity`. That is right for MariaDB's driver. Connector/J does not
-    // verify the server for this option, so the mode is lowered to `Required` for its URLs.
-    let is_connector_j = url.scheme() == "jdbc+mysql" || is_required;
-    let skips_verification = is_connector_j || verifies == Some(false);
-    match mode {
-        Some(Mode::VerifyIdentity) if skips_verification => Ok(Some(Mode::Required)),
-        None if is_required => Ok(Some(Mode::Required)),
-        _ => Ok(mode),
+    // `parse_mode` turns `useSSL=true` into `VerifyIdentity`, as MariaDB's driver does. Connector/J does not verify the
+    // server for this option, and MariaDB's driver does not know `verifyServerCertificate`.
+    let driver_skips_verification = match url.scheme() {
+        "jdbc+mysql" => true,
+        "jdbc+mariadb" => trusts_any_certificate == Some(true),
+        _ => verifies_certificate == Some(false),
+    };
+    if mode == Some(Mode::VerifyIdentity) && (driver_skips_verification || verifies == Some(false)) {
+        mode = Some(Mode::Required);
     }
+    Ok(if is_required { mode.max(Some(Mode::Required)) } else { mode })
+}
+
+fn normalize(mode: &str) -> String {
+    mode.to_ascii_lowercase().replace(['-', '_', ' ', '"'], "")
 }
 
 fn parse_mode(settings: &Settings<'_>, value: &str) -> Result<Mode> {
-    let normalized = value.to_ascii_lowercase().replace(['-', '_', ' ', '"'], "");
-    Ok(match normalized.as_str() {
+    Ok(match normalize(value).as_str() {
         "disabled" | "disable" | "false" | "0" => Mode::Disabled,
         "preferred" | "prefer" => Mode::Preferred,
         "required" | "require" | "trust" | "skipverify" => Mode::Required,

@@ -41,6 +41,7 @@ pub(crate) async fn the_urls_of_other_drivers_reach_the_same_locks() {
     let encoded = "app%40db:p%40ss";
     for url in [
         format!("mysql2://{encoded}@{host}/shop?encoding=utf8mb4&pool=5&checkout_timeout=5"),
+        format!("mysql://{encoded}@{host}/shop?pool_min=1&pool_max=10&prefer_socket=false"),
         format!("trilogy://{encoded}@{host}/shop"),
         format!("mysql+pymysql://{encoded}@{host}/shop?charset=utf8mb4&ssl_disabled=True"),
         format!("mariadb+mariadbconnector://{encoded}@{host}/shop"),

@@ -35,6 +35,10 @@ pub(crate) async fn each_tls_mode_verifies_what_it_names() {
         ("ssl-mode=VERIFY_IDENTITY", Some("replace the TLS options with ssl-mode=REQUIRED")),
         (&format!("ssl-ca={own}/ca.pem"), None),
         (&format!("ssl-ca={other}/ca.pem"), Some("certificate")),
+        ("useSSL=true&requireSSL=true", Some("replace the TLS options with ssl-mode=REQUIRED")),
+        ("sslverify=false", None),
+        (&format!("sslca={own}/ca.pem&sslverify=false"), None),
+        (&format!("sslca={other}/ca.pem&sslverify=false"), Some("certificate")),
         (&format!("ca={own}/ca.pem"), Some("only ca= and ssl-mode=VERIFY_CA")),
         (&format!("ca={own}/ca.pem&ssl-mode=VERIFY_CA"), None),
         (&format!("ca={own}/ca.pem&tls_server_name=127.0.0.1"), None),
@@ -145,12 +149,35 @@ pub(crate) async fn the_urls_of_applications_are_accepted_or_explained() {
         ("useSSL=true&requireSSL=true&verifyServerCertificate=true", "VerifyIdentity"),
         ("useSSL=true&trustServerCertificate=true", "Required"),
         ("sslMode=VERIFY_IDENTITY&useSSL=false&verifyServerCertificate=false", "VerifyIdentity"),
+        ("useSSL=true&requireSSL=true&tls_verify=false", "Required"),
+        ("useSSL=true&requireSSL=true&verifyServerCertificate=false", "Required"),
+        ("useSSL=true&sslMode=REQUIRED", "Required"),
+        ("useSSL=true&ssl-mode=DISABLED", "Disabled"),
+        ("verifyServerCertificate=true&ssl-mode=PREFERRED", "VerifyIdentity"),
+        ("pool_min=1&pool_max=10&prefer_socket=false&stmt_cache_size=0&require_ssl=false", "Preferred"),
+        ("require_ssl=true", "VerifyIdentity"),
+        ("require_ssl=true&verify_ca=false&verify_identity=false", "Required"),
+        ("require_ssl=true&verify_identity=false&ca=/ca", "VerifyCa"),
+        ("tls=true&allowFallbackToPlaintext=true&checkConnLiveness=false", "VerifyIdentity"),
+        ("max_connection_lifetime=60&statement_cache_size=0", "Preferred"),
+        ("min_connections=1&max_age=60&strict=false", "Preferred"),
+        ("connection_timeout=5&pool_name=web&max_allowed_packet=1024", "Preferred"),
+        ("maxIdle=2&enableKeepAlive=true&namedPlaceholders=true", "Preferred"),
+        ("useLocalSessionState=true&elideSetAutoCommits=true&maxPoolSize=5", "Preferred"),
     ] {
         let found = format!("{:?}", config(&format!("mysql://app:s3cret@db/shop?{options}")).unwrap());
         assert!(found.contains(&format!("mode: {mode}")) && !found.contains("s3cret"), "{options}: {found}");
     }
-    for (driver, mode) in [("mysql", "mode: Required"), ("mariadb", "mode: VerifyIdentity")] {
-        assert!(format!("{:?}", config(&format!("jdbc:{driver}://db/shop?useSSL=true"))).contains(mode));
+    for (driver, options, mode) in [
+        ("mysql", "", "Required"),
+        ("mysql", "&requireSSL=true", "Required"),
+        ("mariadb", "", "VerifyIdentity"),
+        ("mariadb", "&sslMode=trust", "VerifyIdentity"),
+        ("mariadb", "&verifyServerCertificate=false", "VerifyIdentity"),
+        ("mariadb", "&trustServerCertificate=true", "Required"),
+    ] {
+        let found = format!("{:?}", config(&format!("jdbc:{driver}://db/shop?useSSL=true{options}")));
+        assert!(found.contains(&format!("mode: {mode}")), "{driver} {options}: {found}");
     }
     for (rest, message) in [
         ("/shop", "?socket=/PATH"),
@@ -168,5 +195,14 @@ pub(crate) async fn the_urls_of_applications_are_accepted_or_explained() {
         ("db/shop?requireSSL=s3cret", "expected true or false"),
     ] {
         assert_fails(config(&format!("mysql://app:s3cret@{rest}")), ErrorKind::InvalidConfig, message);
+    }
+}
+
+pub(crate) async fn options_for_other_protections_or_servers_are_refused() {
+    let protections = "built_in_roots server_key_path serverPubKey serverRSAPublicKeyFile sslidentity sslcapath \
+        sslcipher tls_peer_fingerprint tls_version tlsVersions trustCertificateKeyStoreUrl trustStore restrictedAuth";
+    let servers = "host port db_name dbname database dnsSrv socketFactory socksProxyHost read_default_file";
+    for name in protections.split(' ').chain(servers.split(' ')) {
+        assert_fails(config(&format!("mysql://db/shop?{name}=a")), ErrorKind::InvalidConfig, "unknown option");
     }
 }

@@ -20,6 +20,7 @@ fn main() -> ExitCode {
         access::with_tls_never_connects_in_plaintext,
         access::a_holder_survives_the_rotation_of_its_password,
         access::the_urls_of_applications_are_accepted_or_explained,
+        access::options_for_other_protections_or_servers_are_refused,
         connections::waiters_and_cancelled_calls_leave_a_holder_its_only_connection,
         connections::a_row_that_a_transaction_blocks_fails_only_its_own_lock,
         connections::commits_that_wait_for_a_replica_do_not_use_up_the_connections,
