@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use lock_core::{Address, LockUrl, Password, Result, Tls};
-use lock_net::tls_settings;
+use lock_net::{merge_tls, tls_settings};
 
 /// Configuration for an [`EtcdBackend`](crate::EtcdBackend): cluster members, TLS, authentication and key prefix.
 ///
@@ -65,12 +65,14 @@ impl EtcdConfig {
         Ok(config)
     }
 
-    /// Enables TLS for the connections to all members.
+    /// Enables TLS for the connections to all members. An earlier CA file and server name still apply, unless `tls` has
+    /// its own or turns verification off. The other TLS settings are replaced.
     ///
     /// URL: the scheme `etcds`, with the options `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
     #[must_use]
     pub fn with_tls(mut self, tls: Tls) -> Self {
-        Arc::make_mut(&mut self.access).tls = Some(tls);
+        let access = Arc::make_mut(&mut self.access);
+        access.tls = Some(merge_tls(access.tls.as_ref(), tls));
         self
     }
 

@@ -6,7 +6,7 @@ use hyper::body::{Body, Bytes};
 use hyper::{Request, Response};
 use lock_core::{Error, ErrorKind, LockUrl, Password, Result, Settings, Tls};
 use lock_net::http::Endpoint;
-use lock_net::{HAS_TLS, tls_settings};
+use lock_net::{HAS_TLS, merge_tls, tls_settings};
 
 use crate::access::{Security, Source};
 use crate::api::{ExternalClient, Transport};
@@ -58,8 +58,9 @@ impl KubernetesConfig {
         Ok(Self { namespace, transport, configures_client, last_setter: None, clock_skew })
     }
 
-    /// Requires TLS, and replaces all TLS options of the URL. If `tls` has no CA file and the URL has no `server`, the
-    /// client trusts the CA of the pod's service account.
+    /// Requires TLS. An earlier CA file and server name still apply, unless `tls` has its own or turns verification
+    /// off. The other TLS settings are replaced. If there is no CA file and the URL has no `server`, the client trusts
+    /// the CA of the pod's service account.
     ///
     /// This setter conflicts with a kubeconfig, with an `http://` server, and with an earlier call of
     /// [`with_client`](Self::with_client). After such a conflict, each call of the backend fails with
@@ -68,7 +69,7 @@ impl KubernetesConfig {
     /// URL: the options `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
     #[must_use]
     pub fn with_tls(self, tls: Tls) -> Self {
-        self.apply_setter("with_tls", |security| security.tls = tls)
+        self.apply_setter("with_tls", |security| security.tls = merge_tls(Some(&security.tls), tls))
     }
 
     /// Authenticates with the bearer token `password`, instead of the token from the URL or of the pod.
@@ -221,13 +222,13 @@ mod tests {
     }
 
     #[test]
-    fn the_setters_replace_the_urls_values_and_hide_the_token() {
+    fn the_setters_keep_the_urls_ca_and_replace_and_hide_the_token() {
         for url in ["kubernetes://:old@shop?ca=/old", "kubernetes://:old@shop?ca=/old&server=https://host"] {
             let config = set_login(set_tls(parse(url)));
             assert!(!format!("{config:?}").contains("s3cret"));
             let Transport::BuiltIn { mut source, .. } = config.transport else { panic!("{url}") };
             let security = source.security_mut().unwrap();
-            assert_eq!(security.tls.ca(), None);
+            assert_eq!(security.tls.ca(), Some("/old".as_ref()));
             assert_eq!(security.token.as_ref().unwrap().read().unwrap().expose(), "s3cret");
         }
     }

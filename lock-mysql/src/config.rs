@@ -2,7 +2,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use lock_core::{Address, Error, ErrorKind, LockUrl, Password, Result, Secret, Settings, Tls};
-use lock_net::check_tls;
+use lock_net::{check_tls, merge_tls};
 
 use crate::tls_options::{self, aliased_flag};
 use crate::tls_policy::TlsPolicy;
@@ -87,7 +87,8 @@ impl MySqlConfig {
         Ok(config)
     }
 
-    /// Requires TLS, and replaces all TLS options of the URL. The mode is `VERIFY_IDENTITY`, or `REQUIRED` after
+    /// Requires TLS. An earlier CA file and server name still apply, unless `tls` has its own or turns verification
+    /// off. The other TLS settings are replaced. The mode is `VERIFY_IDENTITY`, or `REQUIRED` after
     /// [`Tls::without_verification`]. Only a URL can select `VERIFY_CA`.
     ///
     /// The client uses no TLS on a Unix socket. If the URL names a socket, each call of the backend fails with
@@ -96,7 +97,7 @@ impl MySqlConfig {
     /// URL: the options `ssl-mode`, `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
     #[must_use]
     pub fn with_tls(mut self, tls: Tls) -> Self {
-        self.tls = TlsPolicy::required(tls);
+        self.tls = TlsPolicy::required(merge_tls(Some(&self.tls.settings), tls));
         self.is_tls_from_setter = true;
         self
     }

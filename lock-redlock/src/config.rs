@@ -64,7 +64,8 @@ impl RedlockConfig {
         Ok(Self::new(servers)?.with_drift(drift))
     }
 
-    /// Requires TLS for the connections to all servers. Replaces their earlier TLS settings.
+    /// Requires TLS for the connections to all servers. A server's earlier CA file and server name still apply, unless
+    /// `tls` has its own or turns verification off. The other TLS settings are replaced.
     ///
     /// URL: the scheme `redlocks`, with the options `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
     ///

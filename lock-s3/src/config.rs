@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use lock_core::{LockUrl, Password, Result, Secret, Tls};
 use lock_net::http::Endpoint;
-use lock_net::{HAS_TLS, tls_settings};
+use lock_net::{HAS_TLS, merge_tls, tls_settings};
 use object_store::path::Path;
 
 /// S3 limits an object's key to 1,024 bytes. This limit on the prefix leaves room for a lock's name.
@@ -81,8 +81,9 @@ impl S3Config {
         Ok(config)
     }
 
-    /// Requires TLS for the connections to the bucket, and replaces all TLS options of the URL. If `tls` has no CA
-    /// file, `AWS_CA_BUNDLE` and the profile's `ca_bundle` still apply. The services that issue keys are not affected.
+    /// Requires TLS for the connections to the bucket. An earlier CA file and server name still apply, unless `tls` has
+    /// its own or turns verification off. The other TLS settings are replaced. Without any CA file, `AWS_CA_BUNDLE` and
+    /// the profile's `ca_bundle` apply. The services that issue keys are not affected.
     ///
     /// If the URL, a variable or the profile selects an endpoint with `http://`, each call of the backend fails with
     /// [`InvalidConfig`](lock_core::ErrorKind::InvalidConfig).
@@ -90,7 +91,7 @@ impl S3Config {
     /// URL: the options `ca`, `cert`, `key`, `tls_server_name` and `tls_verify`.
     #[must_use]
     pub fn with_tls(mut self, tls: Tls) -> Self {
-        self.tls = tls;
+        self.tls = merge_tls(Some(&self.tls), tls);
         self.requires_tls = true;
         self
     }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use lock_core::internal::excerpt;
 use lock_core::{Address, LockUrl, Password, Result, Settings, Tls};
-use lock_net::tls_settings;
+use lock_net::{merge_tls, tls_settings};
 
 use crate::connection::tls::check_supported;
 
@@ -109,13 +109,17 @@ impl ZooKeeperConfig {
         Ok(config)
     }
 
-    /// Enables TLS for the connections to all servers. Connecting fails if `tls` overrides the server name or disables
-    /// verification, because the `zookeeper-client` crate supports neither.
+    /// Enables TLS for the connections to all servers. An earlier CA file still applies, unless `tls` has its own. An
+    /// earlier client certificate is replaced.
+    ///
+    /// Connecting fails if `tls` overrides the server name or disables verification, because the `zookeeper-client`
+    /// crate supports neither.
     ///
     /// URL: the scheme `zookeepers`, with the options `ca`, `cert` and `key`.
     #[must_use]
     pub fn with_tls(mut self, tls: Tls) -> Self {
-        Arc::make_mut(&mut self.access).tls = Some(tls);
+        let access = Arc::make_mut(&mut self.access);
+        access.tls = Some(merge_tls(access.tls.as_ref(), tls));
         self
     }
 

@@ -7,6 +7,7 @@ mod environment;
 mod libpq;
 mod timeouts;
 mod tls;
+mod tls_pairs;
 mod wait;
 
 use lock_lab::{Extra, MINIO, POSTGRES, REDIS, ZOOKEEPER, tests};
@@ -21,6 +22,9 @@ pub(crate) fn register(tests: &mut Tests) {
         credentials::a_provider_is_refused_where_it_would_be_ignored,
         timeouts::invalid_timeouts_are_refused,
         tls::invalid_options_are_refused,
+        tls_pairs::no_pair_lowers_verification_on_mysql,
+        tls_pairs::no_pair_lowers_verification_on_redis,
+        tls_pairs::no_pair_lowers_verification_on_the_other_backends,
     ];
     let on_redis = tests![
         credentials::each_service_of_a_migration_has_its_own_provider,
@@ -40,6 +44,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(Some(POSTGRES), on_postgres);
     tests.add(Some(POSTGRES), Extra::POSTGRES.tests(tests![libpq::lockctl_accepts_the_same_servers_as_psql]));
     tests.add(None, local);
+    tests.add(None, Extra::MATRIX.tests(tests![tls_pairs::no_pair_lowers_verification_in_jdbc_urls]));
     tests.add(Some(REDIS), on_redis);
     tests.add(Some(MINIO), tests![dns::a_proxy_may_drop_the_probe_of_an_address]);
     tests.add(Some(ZOOKEEPER), tests![tls::zookeeper_explains_what_its_client_cannot_do]);
@@ -77,6 +82,7 @@ pub(crate) fn register(tests: &mut Tests) {
         .except(&[Kind::Kubernetes], "the API server has no plain port")
         .in_ci(&[Redis, Redlock]);
     tests.on_servers(tls::errors_are_sentences).in_ci(&[Redis, Etcd, ZooKeeper]);
+    tests.on_servers(tls::with_tls_keeps_the_urls_ca).in_ci(&[Redis, Postgres]);
     tests.on_servers(wait::a_job_may_start_before_its_service).in_ci(&[Redis, Etcd]);
     tests.on_servers(wait::a_short_wait_acquires_a_free_lock).in_ci(&[Redis, Etcd]);
     tests

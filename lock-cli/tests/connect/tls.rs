@@ -1,7 +1,15 @@
 //! TLS as it is deployed.
 use lock_config::LockConfig;
-use lock_core::ErrorKind;
-use lock_matrix::{Access, Certificate, Deployment, Kind, Options};
+use lock_core::{Backend, ErrorKind, LockUrl, Result, Tls};
+use lock_etcd::{EtcdBackend, EtcdConfig};
+use lock_kubernetes::{KubernetesBackend, KubernetesConfig};
+use lock_matrix::{Access, Certificate, Deployment, Kind, Options, assert_fails};
+use lock_mysql::{MySqlBackend, MySqlConfig};
+use lock_postgres::{PostgresBackend, PostgresConfig};
+use lock_redis::{RedisBackend, RedisConfig};
+use lock_redlock::{RedlockBackend, RedlockConfig};
+use lock_s3::{S3Backend, S3Config};
+use lock_zookeeper::{ZooKeeperBackend, ZooKeeperConfig};
 
 use crate::support::service::{assert_failed, assert_ran, run_on};
 use crate::support::{Locks, done};
@@ -28,6 +36,37 @@ pub(crate) async fn the_name_can_be_overridden_or_ignored(kind: Kind) {
     assert_ran(&run_on(&service, "tls_verify=false", &[]).await);
     let (finding, status) = Locks::at(service.url_with("tls_verify=false")).diagnosis("tls").await;
     assert_eq!((finding["level"].as_str(), status), (Some("warning"), 1), "{finding}");
+}
+
+pub(crate) async fn with_tls_keeps_the_urls_ca(kind: Kind) {
+    let certificate = Certificate::signed();
+    let other = Certificate::for_names("IP:127.0.0.1").await;
+    let service = Deployment::with_tls(kind, &certificate).await;
+    let inspect = async |ca: String, tls: Tls| {
+        let url = service.url_with(&format!("ca={ca}")).parse()?;
+        backend_with_tls(kind, &url, tls)?.inspect(&"a".parse()?).await
+    };
+
+    // The system's roots do not include the server's authority, so only the URL's file can make this succeed.
+    assert_eq!(inspect(certificate.ca(), Tls::new()).await.unwrap(), None);
+    assert_fails(inspect(other.ca(), Tls::new()).await, ErrorKind::Denied, "certificate");
+    // The setter's own file replaces that of the URL.
+    assert_eq!(inspect(other.ca(), Tls::new().with_ca(certificate.ca())).await.unwrap(), None);
+    assert_fails(inspect(certificate.ca(), Tls::new().with_ca(other.ca())).await, ErrorKind::Denied, "certificate");
+}
+
+fn backend_with_tls(kind: Kind, url: &LockUrl, tls: Tls) -> Result<Box<dyn Backend>> {
+    Ok(match kind {
+        Kind::Redis => Box::new(RedisBackend::new(RedisConfig::from_url(url)?.with_tls(tls))),
+        Kind::Redlock => Box::new(RedlockBackend::new(RedlockConfig::from_url(url)?.with_tls(tls))),
+        Kind::Etcd => Box::new(EtcdBackend::new(EtcdConfig::from_url(url)?.with_tls(tls))),
+        Kind::ZooKeeper => Box::new(ZooKeeperBackend::new(ZooKeeperConfig::from_url(url)?.with_tls(tls))),
+        Kind::Postgres => Box::new(PostgresBackend::new(PostgresConfig::from_url(url)?.with_tls(tls))),
+        Kind::MySql => Box::new(MySqlBackend::new(MySqlConfig::from_url(url)?.with_tls(tls))),
+        Kind::Kubernetes => Box::new(KubernetesBackend::new(KubernetesConfig::from_url(url)?.with_tls(tls))),
+        Kind::S3 => Box::new(S3Backend::new(S3Config::from_url(url)?.with_tls(tls))),
+        _ => panic!("add the typed configuration of {kind:?}"),
+    })
 }
 
 pub(crate) async fn ssl_cert_reqs_has_the_spellings_of_redis_py() {

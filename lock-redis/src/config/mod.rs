@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use lock_core::{Address, CredentialsProvider, Password, Secret, Tls};
+use lock_net::merge_tls;
 
 pub(crate) use self::endpoint::{Endpoint, Role};
 use self::sentinel::SentinelConfig;
@@ -197,8 +198,9 @@ impl RedisConfig {
         }
     }
 
-    /// Requires TLS for all connections, including those to sentinels and to every node of a cluster. Replaces any
-    /// earlier TLS settings.
+    /// Requires TLS for all connections, including those to sentinels and to every node of a cluster. An earlier CA
+    /// file and server name still apply, unless `tls` has its own or turns verification off. The other TLS settings are
+    /// replaced.
     ///
     /// URL: a scheme that starts with `rediss`, with the options `ca`, `cert`, `key`, `tls_server_name`, and
     /// `tls_verify` or `ssl_cert_reqs`.
@@ -210,7 +212,7 @@ impl RedisConfig {
             Endpoint::Tcp { tls, .. } | Endpoint::Unix { tls, .. } | Endpoint::Cluster { tls, .. } => tls,
             Endpoint::Sentinel(sentinels) => &mut sentinels.tls,
         };
-        *setting = Some(tls);
+        *setting = Some(merge_tls(setting.as_ref(), tls));
         self
     }
 

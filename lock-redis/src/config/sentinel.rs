@@ -2,6 +2,7 @@
 use std::path::PathBuf;
 
 use lock_core::{Address, CredentialsProvider, Password, Secret, Tls};
+use lock_net::merge_tls;
 
 /// Configuration for Redis Sentinel: the sentinels, their credentials, and the service whose primary stores the locks.
 ///
@@ -43,9 +44,12 @@ impl SentinelConfig {
     }
 
     /// Connects to the sentinels and to the primary over TLS. URL: `rediss+sentinel://...`.
+    ///
+    /// [`RedisConfig::with_tls`](crate::RedisConfig::with_tls) changes the same settings, and describes which earlier
+    /// ones still apply.
     #[must_use]
     pub fn with_tls(mut self, tls: Tls) -> Self {
-        self.tls = Some(tls);
+        self.tls = Some(merge_tls(self.tls.as_ref(), tls));
         self
     }
 
