@@ -2,7 +2,7 @@
 use std::sync::Arc;
 
 use lock_core::{Address, LockUrl, Password, Result, Tls};
-use lock_net::{merge_tls, tls_settings};
+use lock_net::{is_tls_scheme, merge_tls, tls_settings};
 
 /// Configuration for an [`EtcdBackend`](crate::EtcdBackend): cluster members, TLS, authentication and key prefix.
 ///
@@ -48,7 +48,7 @@ impl EtcdConfig {
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
         let mut config = Self::new(settings.servers(Self::DEFAULT_PORT)?);
-        if url.scheme() == "etcds" {
+        if is_tls_scheme(url.scheme()) {
             config = config.with_tls(tls_settings(&mut settings)?);
         }
         if let Some((user, password)) = settings.login()? {

@@ -30,6 +30,6 @@ pub use timeouts::{Deadline, SharedTimeouts};
 #[cfg(feature = "_tls")]
 pub use tls::ensure_default_provider;
 pub use tls::{
-    Certificates, HAS_TLS, Pem, ServerCertificate, TlsClient, TlsLoader, check_tls, merge_tls, tls_settings,
-    verification_warning,
+    Certificates, HAS_TLS, Pem, ServerCertificate, TlsClient, TlsLoader, check_tls, is_tls_scheme, merge_tls,
+    tls_settings, verification_warning,
 };

@@ -3,6 +3,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, LockUrl, Password, Result, Tls};
+use lock_net::is_tls_scheme;
 use lock_redis::RedisConfig;
 
 /// Configuration for a [`RedlockBackend`](crate::RedlockBackend): its servers and the allowed clock drift.
@@ -57,7 +58,7 @@ impl RedlockConfig {
     /// value, or if [`new`](Self::new) rejects its servers.
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
-        let servers = RedisConfig::at_hosts(&mut settings, url.scheme() == "redlocks")?;
+        let servers = RedisConfig::at_hosts(&mut settings, is_tls_scheme(url.scheme()))?;
         let drift = settings.parse("drift", EXPECTED_DRIFT)?.map_or(DEFAULT_DRIFT, |Drift(drift)| drift);
         settings.refuse_lock_delay("remove it: Redlock already denies a restarted server its vote for 60 s")?;
         settings.finish()?;

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use lock_core::internal::excerpt;
 use lock_core::{Address, LockUrl, Password, Result, Settings, Tls};
-use lock_net::{merge_tls, tls_settings};
+use lock_net::{is_tls_scheme, merge_tls, tls_settings};
 
 use crate::connection::tls::check_supported;
 
@@ -72,7 +72,7 @@ impl ZooKeeperConfig {
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
         let mut config = Self::new(settings.servers(Self::DEFAULT_PORT)?);
-        if url.scheme() == "zookeepers" {
+        if is_tls_scheme(url.scheme()) {
             let tls = tls_settings(&mut settings)?;
             check_supported(&tls)?;
             config = config.with_tls(tls);

@@ -24,6 +24,7 @@ pub(crate) fn register(tests: &mut Tests) {
         tls::invalid_options_are_refused,
         tls_pairs::no_pair_lowers_verification_on_mysql,
         tls_pairs::no_pair_lowers_verification_on_redis,
+        tls_pairs::the_tls_scheme_of_another_client_is_not_read_as_plaintext,
         tls_pairs::no_pair_lowers_verification_on_the_other_backends,
     ];
     let on_redis = tests![

@@ -61,6 +61,20 @@ pub(crate) async fn no_pair_lowers_verification_on_the_other_backends() {
     }
 }
 
+pub(crate) async fn the_tls_scheme_of_another_client_is_not_read_as_plaintext() {
+    for scheme in ["https", "rediss", "etcds", "redis+tls"] {
+        let one: LockUrl = format!("{scheme}://a").parse().unwrap();
+        let three: LockUrl = format!("{scheme}://a,b,c").parse().unwrap();
+        let policies = [
+            Policy::of(&EtcdConfig::from_url(&three).unwrap()),
+            Policy::of(&RedisConfig::from_url(&one).unwrap()),
+            Policy::of(&RedlockConfig::from_url(&three).unwrap()),
+            Policy::of(&ZooKeeperConfig::from_url(&three).unwrap()),
+        ];
+        assert_eq!(policies.map(|policy| policy.level), [Level::Name; 4], "{scheme}");
+    }
+}
+
 /// If `added` is an opt-out, returns the level to which it may lower that of the `earlier` options.
 fn opt_out(url: &str, earlier: &str, added: &str) -> Option<Level> {
     let (name, value) = added.split('&').next()?.split_once('=')?;

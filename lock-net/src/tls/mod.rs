@@ -25,4 +25,4 @@ pub use self::pem::{Certificates, Pem};
 #[cfg(feature = "_tls")]
 pub use self::provider::ensure_default_provider;
 pub use self::server_certificate::ServerCertificate;
-pub use self::settings::{HAS_TLS, check_tls, merge_tls, tls_settings, verification_warning};
+pub use self::settings::{HAS_TLS, check_tls, is_tls_scheme, merge_tls, tls_settings, verification_warning};

@@ -6,6 +6,13 @@ use super::TlsClient;
 /// Whether this build supports TLS.
 pub const HAS_TLS: bool = cfg!(feature = "_tls");
 
+/// Returns whether a URL's scheme asks for TLS. A backend's `from_url` accepts any scheme, so this also knows those of
+/// the other backends and of other clients.
+pub fn is_tls_scheme(scheme: &str) -> bool {
+    const NAMES: [&str; 9] = ["etcds", "grpcs", "https", "rediss", "redlocks", "ssl", "tls", "valkeys", "zookeepers"];
+    scheme.split('+').any(|part| NAMES.contains(&part))
+}
+
 /// Validates settings that do not come from [`tls_settings`].
 ///
 /// # Errors

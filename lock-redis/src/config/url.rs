@@ -4,13 +4,10 @@ use std::time::Duration;
 
 use lock_core::internal::{URL_LIMIT, excerpt, truncate};
 use lock_core::{Host, LockUrl, Password, Result, Secret, Settings, Tls};
-use lock_net::tls_settings;
+use lock_net::{is_tls_scheme, tls_settings};
 
 use crate::config::sentinel::SentinelConfig;
 use crate::config::{Endpoint, RedisConfig, Role};
-
-const TLS_SCHEMES: [&str; 6] =
-    ["rediss", "rediss+sentinel", "rediss+cluster", "valkeys", "valkeys+sentinel", "valkeys+cluster"];
 
 impl RedisConfig {
     /// Creates a configuration from a URL in one of these forms:
@@ -30,7 +27,7 @@ impl RedisConfig {
     /// Sentinel service or cluster, or has an unsupported component, an unknown option or an invalid value.
     pub fn from_url(url: &LockUrl) -> Result<Self> {
         let mut settings = url.settings();
-        let has_tls = TLS_SCHEMES.contains(&url.scheme());
+        let has_tls = is_tls_scheme(url.scheme());
         let config = match url.scheme() {
             "redis+unix" => at_socket(&mut settings)?,
             "redis+sentinel" | "rediss+sentinel" | "valkey+sentinel" | "valkeys+sentinel" => {
