@@ -97,9 +97,7 @@ impl Identity {
         let Bucket { target, config, options, .. } = &*self.bucket;
         let location = lock(options).location.clone();
         let mut resolved = ResolvedOptions::default();
-        if config.endpoint.is_none() {
-            resolved.variables.push(nested::variable(config, &location, &self.keys));
-        }
+        resolved.variables.extend(nested::variable(config, &location, &self.keys));
         if let Authorities::Bundle(file) = &target.authorities
             && location.server.has_tls
             && config.tls.ca().is_none()

@@ -13,17 +13,23 @@ use crate::environment::{Environment, OUTER_PREFIX};
 use crate::error::invalid;
 use crate::location::Location;
 
-/// Returns the variable that a client exports if the URL does not name its endpoint.
-pub(crate) fn variable(config: &S3Config, location: &Location, keys: &Keys) -> (String, String) {
-    (variable_name(config, location), fingerprint(keys))
+/// Returns the variable to export, if a nested run should not get the one of this process.
+pub(crate) fn variable(config: &S3Config, location: &Location, keys: &Keys) -> Option<(String, String)> {
+    let value = if config.endpoint.is_none() {
+        fingerprint(keys)
+    } else if may_be_inherited(config) {
+        return None;
+    } else {
+        // The user has written the endpoint, but the exported URL may equal that of an enclosing run.
+        String::new()
+    };
+    Some((variable_name(config, location), value))
 }
 
 /// Checks keys that the environment does not pair with `location`.
 pub(crate) fn check_keys(config: &S3Config, location: &Location, keys: &Keys, environment: &Environment) -> Result<()> {
     let Some(outer_keys) = environment.get(&variable_name(config, location)) else { return Ok(()) };
-    // An exported URL has both options. Without one of them, the user has written the URL.
-    let is_inherited = config.endpoint.is_some() && config.region.is_some();
-    if !is_inherited || keys.credential.token.is_none() || outer_keys == fingerprint(keys) {
+    if !may_be_inherited(config) || keys.credential.token.is_none() || outer_keys == fingerprint(keys) {
         return Ok(());
     }
     let Location { server, .. } = location;
@@ -32,6 +38,11 @@ pub(crate) fn check_keys(config: &S3Config, location: &Location, keys: &Keys, en
          AWS settings of the enclosing run, or set AWS_ENDPOINT_URL_S3={server} to send these keys there",
         keys.origin
     )))
+}
+
+/// An exported URL always has both options.
+fn may_be_inherited(config: &S3Config) -> bool {
+    config.endpoint.is_some() && config.region.is_some()
 }
 
 fn variable_name(config: &S3Config, location: &Location) -> String {
