@@ -4,19 +4,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result, Secret};
-use lock_net::{Authenticator, Login, RemoteHost, SharedTimeouts, Stream, TlsLoader, find_writable};
+use lock_net::{Authenticator, CredentialSet, RemoteHost, SharedTimeouts, Stream, find_writable};
 
 use crate::config::MySqlConfig;
-use crate::error::is_one_statement;
+use crate::error::{NO_SUCH_TABLE, code, is_one_statement};
 use crate::handshake::handshake;
 use crate::session::Session;
+use crate::sql;
 
 pub(crate) struct Dialer {
     pub(crate) config: MySqlConfig,
     pub(crate) timeouts: SharedTimeouts,
     hosts: Vec<RemoteHost>,
     authenticator: Authenticator,
-    tls: TlsLoader,
     /// The server on which a statement was last blocked.
     avoided: Mutex<Option<String>>,
     /// Whether any session so far has had statement-based logging, with which replicas execute the text of each
@@ -30,13 +30,13 @@ pub(crate) struct Dialer {
 impl Dialer {
     pub(crate) fn new(config: MySqlConfig) -> Self {
         let hosts = config.hosts.iter().cloned().map(RemoteHost::new).collect();
-        let authenticator = Authenticator::new(config.user.clone(), config.password.clone());
+        let tls = Some(config.tls.settings.clone());
+        let authenticator = Authenticator::new(config.user.clone(), config.password.clone(), tls);
         Self {
             config,
             timeouts: SharedTimeouts::default(),
             hosts,
             authenticator,
-            tls: TlsLoader::default(),
             avoided: Mutex::default(),
             logs_statements: false.into(),
             batches: true.into(),
@@ -62,28 +62,29 @@ impl Dialer {
 
     pub(crate) async fn dial(&self) -> Result<Session> {
         self.config.check_tls_setter()?;
-        let connect = |login: Option<Login>| async move {
+        let connect = |credentials: CredentialSet| async move {
             let was_batching = self.batches.load(Ordering::Relaxed);
-            let mut result = self.find_primary(login.as_ref()).await;
+            let mut result = self.find_primary(&credentials).await;
             let has_stopped_batching = was_batching && !self.batches.load(Ordering::Relaxed);
             if result.is_err() && has_stopped_batching {
                 // The server does not support batches, so retry without them. The retry needs a new connection, since
                 // further responses could still arrive on the old one.
-                result = self.find_primary(login.as_ref()).await;
+                result = self.find_primary(&credentials).await;
             }
-            result.map_err(|error| self.authenticator.explain(error, login.as_ref()))
+            result.map_err(|error| self.authenticator.explain(error, credentials.login.as_ref()))
         };
-        self.authenticator.authenticate(&self.timeouts, connect).await
+        self.authenticator.authenticate(&self.timeouts, connect, check_permissions).await
     }
 
-    async fn find_primary(&self, login: Option<&Login>) -> Result<Session> {
+    async fn find_primary(&self, credentials: &CredentialSet) -> Result<Session> {
         if let Some(path) = &self.config.socket {
-            let open = async { self.open(Stream::connect_unix(path).await?, None, login).await };
+            let open = async { self.open(Stream::connect_unix(path).await?, None, credentials).await };
             let result = self.timeouts.connect_deadline().run("the server", open).await;
             return result.map_err(|error| error.in_context(path.display()));
         }
 
-        let mut writable = find_writable(self.hosts.len(), |index| self.open_host(&self.hosts[index], login)).await?;
+        let mut writable =
+            find_writable(self.hosts.len(), |index| self.open_host(&self.hosts[index], credentials)).await?;
         // `false` sorts first. So synchronized nodes come before desynchronized ones, and within each group the avoided
         // server comes last.
         let avoided = lock(&self.avoided).clone();
@@ -96,18 +97,19 @@ impl Dialer {
         Ok(chosen)
     }
 
-    async fn open_host(&self, host: &RemoteHost, login: Option<&Login>) -> Result<Session> {
+    async fn open_host(&self, host: &RemoteHost, credentials: &CredentialSet) -> Result<Session> {
         let attempt = |address, _| async move {
             // MySQL starts TLS within its own handshake.
             let stream = Stream::connect(address, None).await?;
-            self.open(stream, Some(host), login).await
+            self.open(stream, Some(host), credentials).await
         };
         let result = host.connect(self.timeouts.connect_deadline(), attempt).await;
         result.map_err(|error| error.in_context(host.address()))
     }
 
     /// Authenticates and prepares a session. `host` is `None` for a Unix socket.
-    async fn open(&self, stream: Stream, host: Option<&RemoteHost>, login: Option<&Login>) -> Result<Session> {
+    async fn open(&self, stream: Stream, host: Option<&RemoteHost>, credentials: &CredentialSet) -> Result<Session> {
+        let login = credentials.login.as_ref();
         let user = match login {
             Some(login) => &login.user,
             None => &self.config.user,
@@ -116,7 +118,7 @@ impl Dialer {
         let password = login.map_or("", |login| login.password.expose());
         let address = host.map(RemoteHost::address);
         let host_name = address.map(|address| address.host.as_str());
-        let pending_handshake = handshake(stream, host_name, &self.config, &self.tls, user, password);
+        let pending_handshake = handshake(stream, host_name, &self.config, &credentials.tls, user, password);
         let mut connection = pending_handshake.await.map_err(|error| self.config.tls.explain(error))?;
         if !self.batches.load(Ordering::Relaxed) {
             connection.batches = false;
@@ -132,4 +134,17 @@ impl Dialer {
         self.logs_statements.fetch_or(session.logs_statements, Ordering::Relaxed);
         Ok(session)
     }
+}
+
+/// Fails unless the session's user may insert and update locks. The server checks the permissions on a table before it
+/// reports that the table is missing.
+async fn check_permissions(mut session: Session) -> Result<Session> {
+    let [insert, update, _delete] = sql::permission_checks();
+    for statement in [insert, update] {
+        match session.connection.query(&[statement]).await {
+            Err(error) if code(&error) != Some(NO_SUCH_TABLE) => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(session)
 }

@@ -54,6 +54,8 @@ pub enum TlsFault {
     Name,
     /// The server's certificate is not trusted.
     Trust,
+    /// A revocation list in the `ca` file names the server's certificate.
+    Revoked,
     /// The client and the server have no version or algorithm in common.
     Protocol,
 }
@@ -62,13 +64,14 @@ pub enum TlsFault {
 #[cfg(feature = "_tls")]
 pub fn tls_fault(error: &Error) -> Option<TlsFault> {
     use rustls::AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
-    use rustls::CertificateError::{NotValidForName, NotValidForNameContext};
+    use rustls::CertificateError::{NotValidForName, NotValidForNameContext, Revoked};
     use rustls::Error::{AlertReceived, InvalidCertificate, PeerIncompatible};
 
     match source(error)? {
         InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => Some(TlsFault::Name),
         // A wrong key fails the handshake even if verification is turned off, so it is not a matter of trust.
         InvalidCertificate(defect) if *defect == WRONG_KEY => Some(TlsFault::Protocol),
+        InvalidCertificate(Revoked) => Some(TlsFault::Revoked),
         InvalidCertificate(_) => Some(TlsFault::Trust),
         AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion) | PeerIncompatible(_) => {
             Some(TlsFault::Protocol)

@@ -2,6 +2,7 @@
 //!
 //! This crate is an implementation detail of the backends. Its API may change in any release.
 mod auth;
+mod credentials;
 mod detour;
 mod error;
 mod host;
@@ -15,7 +16,8 @@ mod stream;
 mod timeouts;
 mod tls;
 
-pub use auth::{Authenticator, Login};
+pub use auth::Authenticator;
+pub use credentials::{CredentialSet, Login};
 pub use detour::Detour;
 pub use error::{
     TlsFault, io_error, is_bad_signature, is_connection_refused, is_connection_reset, is_tls_failure, tls_fault,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use lock_core::internal::is_plain_role;
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::{
-    Authenticator, ConnectionLog, Deadline, Login, RemoteHost, SharedTimeouts, Stream, TlsLoader, is_bad_signature,
+    Authenticator, ConnectionLog, CredentialSet, Deadline, Login, RemoteHost, SharedTimeouts, Stream, is_bad_signature,
     is_tls_failure,
 };
 use tokio::sync::watch;
@@ -23,7 +23,7 @@ use crate::pending_logins::PendingLogins;
 use crate::server_check::check_server;
 use crate::tls::{Handshake, TlsPolicy};
 use crate::transport::Transport;
-use crate::{PostgresConfig, primary};
+use crate::{PostgresConfig, permissions, primary};
 
 /// The settings and tasks that all connections of a backend share.
 pub(crate) struct Dialer {
@@ -37,7 +37,6 @@ pub(crate) struct Dialer {
     pub(crate) tasks: TaskTracker,
     hosts: Vec<Host>,
     authenticator: Authenticator,
-    tls: TlsLoader,
 }
 
 enum Host {
@@ -63,7 +62,7 @@ struct Target {
 #[derive(Clone, Copy)]
 struct Attempt<'a> {
     tls: &'a TlsPolicy,
-    login: Option<&'a Login>,
+    credentials: &'a CredentialSet,
     notifications: Option<&'a Notifications>,
     pending_logins: &'a PendingLogins<Target>,
     deadline: Deadline,
@@ -75,28 +74,33 @@ impl Dialer {
             Endpoint::Tcp(address) => Host::Tcp(RemoteHost::new(address)),
             Endpoint::Unix(path) => Host::Unix(path),
         });
+        let environment = Environment::of(&config);
+        let tls = environment.tls.as_ref().ok().and_then(|policy| policy.settings.clone());
         Self {
-            environment: Environment::of(&config),
+            environment,
             timeouts: SharedTimeouts::default(),
             limit_reached: watch::Sender::default(),
             log: ConnectionLog::default(),
             tasks: TaskTracker::new(),
             hosts: hosts.collect(),
-            authenticator: Authenticator::new(config.user.clone(), config.password.clone()),
-            tls: TlsLoader::default(),
+            authenticator: Authenticator::new(config.user.clone(), config.password.clone(), tls),
             config,
         }
     }
 
     /// Connects to the primary.
     pub(crate) async fn dial(&self, notifications: Option<&Notifications>) -> Result<Connection> {
-        let find_writable = async |login: Option<Login>| {
+        let find_writable = async |credentials: CredentialSet| {
             let pending_logins = PendingLogins::new();
-            let attempt = self.new_attempt(login.as_ref(), notifications, &pending_logins)?;
+            let attempt = self.new_attempt(&credentials, notifications, &pending_logins)?;
             lock_net::find_writable(self.hosts.len(), |index| self.open_host(index, attempt)).await
         };
+        let check = |mut writable: Vec<Connection>| async move {
+            permissions::check(&mut writable[0], &self.config.schema, self.timeouts.request()).await?;
+            Ok(writable)
+        };
         let connect = async {
-            let writable = self.authenticator.authenticate(&self.timeouts, find_writable).await?;
+            let writable = self.authenticator.authenticate(&self.timeouts, find_writable, check).await?;
             primary::choose(writable, self.timeouts.request()).await
         };
         connect.await.map_err(|error| self.report_failure(error))
@@ -114,27 +118,27 @@ impl Dialer {
 
     /// Connects to the host with this index, if it accepts writes.
     pub(crate) async fn dial_host(&self, index: usize) -> Result<Connection> {
-        let login = self.authenticator.accepted();
+        let credentials = self.authenticator.accepted().unwrap_or_default();
         let pending_logins = PendingLogins::new();
-        let attempt = self.new_attempt(login.as_ref(), None, &pending_logins)?;
+        let attempt = self.new_attempt(&credentials, None, &pending_logins)?;
         self.open_host(index, attempt).await
     }
 
     fn new_attempt<'a>(
         &'a self,
-        login: Option<&'a Login>,
+        credentials: &'a CredentialSet,
         notifications: Option<&'a Notifications>,
         pending_logins: &'a PendingLogins<Target>,
     ) -> Result<Attempt<'a>> {
         let tls = self.environment.tls.as_ref().map_err(Error::clone)?;
-        Ok(Attempt { tls, login, notifications, pending_logins, deadline: self.timeouts.connect_deadline() })
+        Ok(Attempt { tls, credentials, notifications, pending_logins, deadline: self.timeouts.connect_deadline() })
     }
 
     async fn open_host(&self, index: usize, attempt: Attempt<'_>) -> Result<Connection> {
         let server = &self.config.endpoints[index].to_string();
         let opened = match &self.hosts[index] {
             Host::Tcp(host) => {
-                let handshake = &attempt.tls.load(&self.tls, &host.address().host).await?;
+                let handshake = &attempt.tls.load(&attempt.credentials.tls, &host.address().host).await?;
                 let open = |address, _| self.open_tcp(server, Socket::Tcp(address), handshake, attempt);
                 host.connect(attempt.deadline, open).await
             }
@@ -144,7 +148,8 @@ impl Dialer {
                 attempt.deadline.run("the server", open).await
             }
         };
-        opened.map_err(|error| self.hide_credentials(error, attempt.login).in_context(context(server)))
+        let login = attempt.credentials.login.as_ref();
+        opened.map_err(|error| self.hide_credentials(error, login).in_context(context(server)))
     }
 
     /// Removes the credentials from an error.
@@ -209,16 +214,15 @@ impl Dialer {
     }
 
     fn startup_config(&self, attempt: Attempt<'_>, handshake: &Handshake) -> Result<tokio_postgres::Config> {
-        let Attempt { tls, login, .. } = attempt;
+        let Attempt { tls, credentials, .. } = attempt;
         let config = &self.config;
         let mut startup = tokio_postgres::Config::new();
         startup.dbname(config.database.expose()).application_name(&config.application_name);
-        let login_user = login.and_then(|login| login.user.as_ref());
-        match login_user.or(config.user.as_ref()) {
+        match credentials.user().or(config.user.as_ref()) {
             Some(user) => startup.user(user.expose()),
             None => startup.user(system_user()?),
         };
-        if let Some(login) = login {
+        if let Some(login) = &credentials.login {
             startup.password(login.password.expose());
         }
         if let Some(options) = &config.options {

@@ -41,6 +41,7 @@ mod install;
 mod listener;
 mod operation;
 mod pending_logins;
+mod permissions;
 mod preflight;
 mod primary;
 mod protocol;

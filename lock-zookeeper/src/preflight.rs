@@ -61,7 +61,7 @@ async fn run_checks(pool: &SessionPool, acquirer: &Acquirer, root: &str, ttl: Du
     let ensemble = &pool.ensemble;
     let wanted = SessionTimeout::needed_for(ttl);
     let survey = |dialer| async move { pool.negotiator.survey(&dialer, wanted).await };
-    let (dialer, probes) = ensemble.with_dialer(wanted, survey).await?;
+    let (dialer, probes) = ensemble.with_dialer(wanted, survey, |probes| first_writable(probes)).await?;
     report_progress();
     let mut findings = connections(&ensemble.servers, &probes);
     let limits = session_limits(&ensemble.servers, &probes, ttl);
@@ -89,6 +89,10 @@ async fn run_checks(pool: &SessionPool, acquirer: &Acquirer, root: &str, ttl: Du
     }
     findings.extend(limits);
     Ok(findings)
+}
+
+fn first_writable(probes: &[Result<Connection>]) -> &Connection {
+    probes.iter().flatten().find(|probe| !probe.is_read_only()).expect("a survey fails without a writable server")
 }
 
 /// Acquires, extends and releases a lock on the first server, and checks that the others see it.

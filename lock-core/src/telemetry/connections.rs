@@ -54,7 +54,7 @@ impl ConnectionLog {
         }
     }
 
-    /// Logs that the files with a connection's settings cannot be used, so that the last valid settings stay in use.
+    /// Logs that a connection's current credentials or files cannot be used, so that earlier ones stay in use.
     pub fn stale_settings(&self, error: &Error) {
         if let Some(suppressed) = self.failures.admit() {
             log_event!(WARN, "lock.stale_settings", %error, suppressed, "keeping the last valid connection settings");

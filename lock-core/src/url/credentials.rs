@@ -47,7 +47,8 @@ type Fetch = dyn Fn() -> Pin<Box<dyn Future<Output = Result<Credentials>> + Send
 /// credentials.
 ///
 /// An open connection is not reauthenticated. If the server closes it when its token expires, the client reconnects,
-/// and holders keep their locks.
+/// and holders keep their locks. If the provider switches to a user who has no permission for the locks, the client
+/// keeps the previous user for as long as that one works.
 ///
 /// The provider runs on the client's runtime, so it must not block. If a token is expensive to get, the provider should
 /// cache it.

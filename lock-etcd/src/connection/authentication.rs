@@ -7,10 +7,10 @@
 //! connection, and again whenever a request is cancelled.
 use std::sync::{Arc, Mutex, OnceLock};
 
-use etcd_client::{Client, ConnectOptions};
+use etcd_client::{Client, Compare, CompareOp, ConnectOptions, Txn, TxnOp};
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result, Secret};
-use lock_net::{Authenticator, Login, SharedTimeouts};
+use lock_net::{Authenticator, CredentialSet, Login, SharedTimeouts};
 use tokio::sync::OwnedMutexGuard;
 use tokio::sync::watch::Sender;
 use tonic::body::Body;
@@ -32,7 +32,7 @@ pub(crate) type TokenSlot = Arc<Mutex<Option<Token>>>;
 pub(crate) struct AuthTokens {
     pub(crate) authenticator: Authenticator,
     timeouts: SharedTimeouts,
-    /// A key that the user may read.
+    /// A key that does not exist, and that the permissions for locks cover.
     readable_key: String,
     /// The result of the last successful authentication.
     latest: Mutex<Option<IssuedToken>>,
@@ -51,7 +51,7 @@ struct IssuedToken {
 impl AuthTokens {
     pub(crate) fn new(access: &Access, timeouts: SharedTimeouts, readable_key: String) -> Self {
         let (user, password) = access.login.clone().unzip();
-        let authenticator = Authenticator::new(user.map(Secret::new), password);
+        let authenticator = Authenticator::new(user.map(Secret::new), password, access.tls.clone());
         let single_flight = SingleFlight::new(timeouts.clone());
         Self {
             authenticator,
@@ -129,8 +129,22 @@ impl AuthTokens {
 
     /// Replaces a token that the member at `channel` has rejected. The credentials may have changed too.
     pub(crate) async fn renew(self: &Arc<Self>, channel: &Channel) -> Result<Option<Token>> {
-        let token = async |login: Option<Login>| self.token(channel, &login.expect("a password is configured")).await;
-        self.authenticator.authenticate(&self.timeouts, token).await
+        let token = |credentials: CredentialSet| async move {
+            self.token(channel, &credentials.login.expect("a password is configured")).await
+        };
+        let check = |token: Option<Token>| async move {
+            self.check_permissions(&client(channel, Arc::new(Mutex::new(token.clone()))).await?).await?;
+            Ok(token)
+        };
+        self.authenticator.renew(&self.timeouts, token, check).await
+    }
+
+    /// Fails unless `client` may read and write the keys of locks. The transaction has no effect, because its condition
+    /// is never true, but a member checks the permissions for both branches.
+    pub(crate) async fn check_permissions(&self, client: &Client) -> Result<()> {
+        let key = self.readable_key.as_str();
+        let txn = Txn::new().when([Compare::version(key, CompareOp::Less, 0)]).and_then([TxnOp::delete(key, None)]);
+        client.kv_client().txn(txn).await.map(drop).map_err(classify)
     }
 
     /// Waits until no connection is obtaining a separate token, and returns whether any connection was. A member that

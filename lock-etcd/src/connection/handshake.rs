@@ -7,7 +7,7 @@ use std::time::Duration;
 use hyper_util::rt::TokioIo;
 use lock_core::internal::ConnectionLog;
 use lock_core::{Error, ErrorKind, Result, Tls};
-use lock_net::{Login, RemoteHost, SharedTimeouts, Stream, TlsLoader};
+use lock_net::{CredentialSet, RemoteHost, SharedTimeouts, Stream};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::config::Access;
@@ -28,7 +28,6 @@ pub(crate) struct Dialer {
     pub(crate) timeouts: SharedTimeouts,
     pub(crate) log: ConnectionLog,
     pub(crate) tokens: Arc<AuthTokens>,
-    certificates: TlsLoader,
 }
 
 impl Dialer {
@@ -36,7 +35,7 @@ impl Dialer {
     pub(crate) fn new(access: Arc<Access>, readable_key: String) -> Self {
         let timeouts = SharedTimeouts::default();
         let tokens = Arc::new(AuthTokens::new(&access, timeouts.clone(), readable_key));
-        Self { access, timeouts, log: ConnectionLog::default(), tokens, certificates: TlsLoader::default() }
+        Self { access, timeouts, log: ConnectionLog::default(), tokens }
     }
 
     pub(crate) fn tls(&self) -> Option<&Tls> {
@@ -44,7 +43,12 @@ impl Dialer {
     }
 
     pub(crate) async fn dial(&self, host: &RemoteHost) -> Result<Arc<Connection>> {
-        match self.tokens.authenticator.authenticate(&self.timeouts, |login| self.open(host, login)).await {
+        let open = |credentials| self.open(host, credentials);
+        let check = |connection: Connection| async move {
+            self.tokens.check_permissions(&connection.client).await?;
+            Ok(connection)
+        };
+        match self.tokens.authenticator.authenticate(&self.timeouts, open, check).await {
             Ok(connection) => Ok(Arc::new(connection)),
             Err(error) => {
                 self.log.failed(&error.clone().in_context(format_args!("etcd at {}", host.address())));
@@ -54,11 +58,11 @@ impl Dialer {
         }
     }
 
-    async fn open(&self, host: &RemoteHost, login: Option<Login>) -> Result<Connection> {
-        let tls = self.certificates.load(self.tls(), &host.address().host).await?;
+    async fn open(&self, host: &RemoteHost, credentials: CredentialSet) -> Result<Connection> {
+        let tls = credentials.tls.load(self.tls(), &host.address().host).await?;
         let tls = &tls.map(|tls| tls.with_alpn("h2"));
         let endpoint = &self.endpoint(host)?;
-        let login = login.as_ref();
+        let login = credentials.login.as_ref();
         let attempt = |address, _| async move {
             let stream = Stream::connect(address, tls.as_ref()).await?;
             let status = stream.status();

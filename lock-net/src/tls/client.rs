@@ -34,10 +34,32 @@ pub struct TlsClient {
 }
 
 /// Reads the files of one [`Tls`] for each connection, and keeps the [last valid](LastGood) contents.
-#[derive(Debug, Default)]
-pub struct TlsLoader(LastGood<ClientConfig>);
+#[derive(Clone, Debug, Default)]
+pub struct TlsLoader {
+    /// The contents to use instead of reading the files, if this loader is a snapshot.
+    files: Option<Result<Arc<Certificates>>>,
+    last_files: Arc<LastGood<Arc<Certificates>>>,
+    last_config: Arc<LastGood<ClientConfig>>,
+}
 
 impl TlsLoader {
+    /// Returns a loader that always supplies the current contents of the files, or else the last valid ones. If they
+    /// have never been valid, loading fails. This call does not, because the connection may turn out not to use TLS.
+    pub(crate) async fn snapshot(&self, tls: Option<&Tls>) -> Self {
+        let Some(tls) = tls.cloned() else { return self.clone() };
+        let last_files = Arc::clone(&self.last_files);
+        let files = read_files(move || {
+            let read = Certificates::read(&tls).map(Arc::new);
+            last_files.update(read.clone().and_then(validate)).or(read)
+        });
+        Self { files: Some(files.await), ..self.clone() }
+    }
+
+    /// Returns the contents of the files, if this loader is a snapshot.
+    pub fn files(&self) -> Option<Result<&Certificates>> {
+        Some(self.files.as_ref()?.as_deref().map_err(Error::clone))
+    }
+
     /// Reads the certificates and the key, if TLS is configured.
     ///
     /// # Errors
@@ -83,11 +105,12 @@ impl TlsLoader {
         // aws-lc needs about 100 ms of CPU time to produce its first random byte. Request a byte in a detached task
         // now, so that this work overlaps with the DNS lookup.
         drop(spawn_blocking(|| provider().secure_random.fill(&mut [0])));
+        let snapshot = self.files().map(Result::<&_>::cloned);
         let read = read_files(move || {
-            let Certificates { ca, identity } = Certificates::read(&tls)?;
+            let Certificates { ca, identity } = snapshot.unwrap_or_else(|| Certificates::read(&tls))?;
             config(identity, make_verifier(&tls, ca.as_ref())?)
         });
-        Ok(Some(TlsClient { config: self.0.update(read.await)?, name }))
+        Ok(Some(TlsClient { config: self.last_config.update(read.await)?, name }))
     }
 }
 
@@ -205,13 +228,27 @@ fn config(identity: Option<(Pem, Pem)>, verifier: AnyVerifier) -> Result<ClientC
         .map_err(|error| invalid(format!("the installed rustls crypto provider is unusable: {error}")))?
         .dangerous()
         .with_custom_certificate_verifier(verifier);
-    let Some((certificate, key)) = &identity else { return Ok(builder.with_no_client_auth()) };
+    let Some(identity) = &identity else { return Ok(builder.with_no_client_auth()) };
+    Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(parse_identity(identity)?))))
+}
+
+/// Fails unless the `ca` file has a certificate, and the client's certificate and key belong together.
+fn validate(files: Arc<Certificates>) -> Result<Arc<Certificates>> {
+    if let Some(ca) = &files.ca {
+        roots(Some(ca), parse_all(ca)?)?;
+    }
+    if let Some(identity) = &files.identity {
+        parse_identity(identity)?;
+    }
+    Ok(files)
+}
+
+fn parse_identity((certificate, key): &(Pem, Pem)) -> Result<CertifiedKey> {
     let private_key = PrivateKeyDer::from_pem_slice(key.text.expose().as_bytes()).map_err(|_| invalid_pem(key))?;
-    let Some(certified) = certified_key(parse_all(certificate)?, private_key) else {
+    certified_key(parse_all(certificate)?, private_key).ok_or_else(|| {
         let files = format!("{} with key {}", certificate.origin, key.origin);
-        return Err(invalid(format!("invalid client certificate {files}: expected a certificate and its private key")));
-    };
-    Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified))))
+        invalid(format!("invalid client certificate {files}: expected a certificate and its private key"))
+    })
 }
 
 /// Pairs a certificate chain with its private key. Returns `None` if the key is invalid or does not belong to the

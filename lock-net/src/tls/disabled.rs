@@ -11,10 +11,19 @@ use super::server_certificate::ServerCertificate;
 pub enum TlsClient {}
 
 /// Reads nothing in this build.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct TlsLoader(());
 
 impl TlsLoader {
+    pub(crate) async fn snapshot(&self, _tls: Option<&Tls>) -> Self {
+        self.clone()
+    }
+
+    /// Returns `None`.
+    pub fn files(&self) -> Option<Result<&Certificates>> {
+        None
+    }
+
     /// Returns `None`.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use lock_core::internal::{read_pem, show_path};
 use lock_core::{Result, Secret, Tls};
 
 /// PEM text.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pem {
     /// The certificates or the key.
     pub text: Secret,
@@ -25,7 +25,7 @@ impl Pem {
 }
 
 /// The contents of the files that a [`Tls`] names.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Certificates {
     /// The trusted authorities, or `None` for those of the system.
     pub ca: Option<Pem>,

@@ -10,13 +10,14 @@ use futures_util::TryFutureExt;
 use futures_util::future::{BoxFuture, join_all};
 use lock_core::internal::{ConnectionLog, lock};
 use lock_core::{Address, Error, ErrorKind, Result, Secret, Tls};
-use lock_net::{Authenticator, Deadline, Login, RemoteHost, SharedTimeouts, Stream, TlsClient, TlsLoader};
+use lock_net::{Authenticator, CredentialSet, Deadline, Login, RemoteHost, SharedTimeouts, Stream, TlsClient};
 use redis::aio::PubSub;
 use tokio::time::timeout;
 
 use crate::config::{Endpoint, RedisConfig, Role};
 use crate::connection::handshake::{Handshake, Wire};
 use crate::connection::info::Info;
+use crate::connection::permissions;
 
 /// How long the client tries one address of a host before it also tries the next.
 ///
@@ -48,7 +49,6 @@ pub(crate) struct Dialer {
     pub(crate) announcer: Option<Announcer>,
     target: Target,
     authenticator: Authenticator,
-    tls: Arc<TlsLoader>,
     is_for_redlock: bool,
 }
 
@@ -78,8 +78,7 @@ impl Dialer {
     pub(crate) fn new(config: RedisConfig) -> Self {
         Self {
             target: Target::of(&config),
-            authenticator: Authenticator::new(config.user.clone(), config.password.clone()),
-            tls: Arc::default(),
+            authenticator: Authenticator::new(config.user.clone(), config.password.clone(), config.tls().cloned()),
             timeouts: SharedTimeouts::default(),
             log: Arc::default(),
             failover_check: None,
@@ -109,7 +108,6 @@ impl Dialer {
             // share a log, and every other server gets its own.
             log: if role == Role::Primary { Arc::clone(&self.log) } else { Arc::default() },
             authenticator: self.authenticator.for_other_server(),
-            tls: Arc::clone(&self.tls),
             ..Self::new(RedisConfig { endpoint, ..self.config.clone() })
         }
     }
@@ -128,8 +126,9 @@ impl Dialer {
     }
 
     pub(crate) async fn dial(&self) -> Result<Wire> {
-        let open = |login| self.open(login).map_err(|error| self.with_origin(error));
-        let wire = self.authenticator.authenticate(&self.timeouts, open).await;
+        let open = |credentials| self.open(credentials).map_err(|error| self.with_origin(error));
+        let check = |wire| permissions::check(wire, &self.config, self.is_for_redlock);
+        let wire = self.authenticator.authenticate(&self.timeouts, open, check).await;
         // No command about a lock has been sent yet, so the failure had no effect.
         wire.map_err(|error| error.without_effect().in_context(format_args!("connecting to {}", self.config.endpoint)))
     }
@@ -148,20 +147,30 @@ impl Dialer {
 
     /// Opens a connection for subscriptions to the server that `wire` is connected to.
     pub(crate) async fn dial_pubsub(&self, wire: &Wire) -> Result<PubSub> {
-        let open = |login: Option<Login>| async move {
-            let login = login.or_else(|| self.login_without_password());
-            let handshake = self.handshake(login.as_ref());
-            match (&self.target, wire.address) {
-                (Target::Tcp(host, tls), Some(address)) => {
-                    let tls = self.tls.load(tls.as_ref(), &host.address().host).await?;
-                    handshake.pubsub(Stream::connect(address, tls.as_ref()).await?).await
-                }
-                (Target::Unix(path), _) => handshake.pubsub(connect_unix(path).await?).await,
-                _ => Err(Error::new(ErrorKind::Unexpected, "the connection has no address")),
-            }
+        let open = |credentials: CredentialSet| async move {
+            let open = self.open_pubsub(wire.address, &credentials);
+            Ok((self.timeouts.connect_deadline().run("the server", open).await?, credentials))
         };
-        let open_in_time = |login| self.timeouts.connect_deadline().run("the server", open(login));
-        self.authenticator.authenticate(&self.timeouts, open_in_time).await
+        // A connection for subscriptions cannot send other commands, so the check needs a second connection.
+        let check = |(pubsub, credentials): (PubSub, CredentialSet)| async move {
+            permissions::check(self.open(credentials.clone()).await?, &self.config, self.is_for_redlock).await?;
+            Ok((pubsub, credentials))
+        };
+        let (pubsub, _) = self.authenticator.authenticate(&self.timeouts, open, check).await?;
+        Ok(pubsub)
+    }
+
+    async fn open_pubsub(&self, address: Option<SocketAddr>, credentials: &CredentialSet) -> Result<PubSub> {
+        let login = credentials.login.clone().or_else(|| self.login_without_password());
+        let handshake = self.handshake(login.as_ref());
+        match (&self.target, address) {
+            (Target::Tcp(host, tls), Some(address)) => {
+                let tls = credentials.tls.load(tls.as_ref(), &host.address().host).await?;
+                handshake.pubsub(Stream::connect(address, tls.as_ref()).await?).await
+            }
+            (Target::Unix(path), _) => handshake.pubsub(connect_unix(path).await?).await,
+            _ => Err(Error::new(ErrorKind::Unexpected, "the connection has no address")),
+        }
     }
 
     /// Returns one address for each distinct primary that the host name leads to. Returns an empty list unless the host
@@ -172,8 +181,9 @@ impl Dialer {
         if addresses.len() == 1 {
             return Ok(Vec::new());
         }
-        let tls = self.tls.load(tls.as_ref(), &host.address().host).await?;
-        let login = self.authenticator.accepted().or_else(|| self.login_without_password());
+        let accepted = self.authenticator.accepted().unwrap_or_default();
+        let tls = accepted.tls.load(tls.as_ref(), &host.address().host).await?;
+        let login = accepted.login.or_else(|| self.login_without_password());
         let primary_run_id = async |address: SocketAddr| {
             let mut wire = self.connect(address, tls.as_ref(), login.as_ref()).await.ok()?;
             let info = wire.info().await?;
@@ -194,12 +204,15 @@ impl Dialer {
         Ok(by_run_id.into_values().collect())
     }
 
-    async fn open(&self, login: Option<Login>) -> Result<Wire> {
+    async fn open(&self, credentials: CredentialSet) -> Result<Wire> {
         let deadline = self.timeouts.connect_deadline();
-        let login = login.or_else(|| self.login_without_password());
+        let login = credentials.login.or_else(|| self.login_without_password());
         let login = login.as_ref();
         match &self.target {
-            Target::Tcp(host, tls) => self.open_tcp(host, tls.as_ref(), login, deadline).await,
+            Target::Tcp(host, tls) => {
+                let tls = credentials.tls.load(tls.as_ref(), &host.address().host).await?;
+                self.open_tcp(host, tls.as_ref(), login, deadline).await
+            }
             Target::Unix(path) => self.open_unix(path, login, deadline).await,
             Target::Invalid(reason) => Err(Error::new(ErrorKind::InvalidConfig, *reason)),
         }
@@ -214,17 +227,15 @@ impl Dialer {
     async fn open_tcp(
         &self,
         host: &RemoteHost,
-        tls_settings: Option<&Tls>,
+        tls: Option<&TlsClient>,
         login: Option<&Login>,
         deadline: Deadline,
     ) -> Result<Wire> {
-        let tls = &self.tls.load(tls_settings, &host.address().host).await?;
-
         // A server that cannot grant locks is used only if no other address works. Such a server is better than none:
         // the client can still inspect its locks, and its errors explain why it cannot grant any.
         let last_resort = &Mutex::new(None);
         let attempt = |address, has_other_addresses| async move {
-            let mut wire = self.connect(address, tls.as_ref(), login).await?;
+            let mut wire = self.connect(address, tls, login).await?;
             let cannot_grant = |info: Info| info.get("role") == Some("slave") || info.get("loading") == Some("1");
             if has_other_addresses && !self.config.is_proxied && wire.info().await.is_some_and(cannot_grant) {
                 lock(last_resort).replace(wire);

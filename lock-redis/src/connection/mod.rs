@@ -3,6 +3,7 @@ pub(crate) mod dial;
 mod handshake;
 pub(crate) mod info;
 mod liveness;
+mod permissions;
 pub(crate) mod pubsub;
 mod pubsub_resp2;
 pub(crate) mod reconnect;

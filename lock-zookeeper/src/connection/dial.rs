@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::{Clock, Error, ErrorKind, Result, Timeouts};
-use lock_net::{Login, RemoteHost, Stream, first_success};
+use lock_net::{CredentialSet, RemoteHost, Stream, first_success};
 use tokio::time::{Instant, sleep, timeout};
 use zookeeper_client::{Acls, Client, Connector, SessionInfo};
 
@@ -33,7 +33,7 @@ const LONG_ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 pub(crate) struct Dialer {
     connector: Connector,
     pub(crate) access: Arc<Access>,
-    certificates: Arc<tls::Certificates>,
+    pub(crate) credentials: CredentialSet,
     /// How long a server may be unresponsive before its connection is replaced.
     connection_timeout: Duration,
     /// The client's limit for opening a connection, with all retries.
@@ -45,11 +45,12 @@ pub(crate) struct Dialer {
 }
 
 impl Dialer {
-    /// Creates the settings for a session with the `wanted` timeout. Reads the current certificates.
+    /// Creates the settings for a session with the `wanted` timeout.
     pub(crate) async fn new(
         access: Arc<Access>,
-        certificates: Arc<tls::Certificates>,
-        login: Option<Login>,
+        #[cfg_attr(not(feature = "tls-aws-lc-rs"), expect(unused_variables, reason = "the tunnel runs TLS"))]
+        certificates: &tls::Certificates,
+        credentials: CredentialSet,
         timeouts: Timeouts,
         clock: Clock,
         wanted: Duration,
@@ -60,12 +61,12 @@ impl Dialer {
             #[cfg(feature = "tls-aws-lc-rs")]
             {
                 lock_net::ensure_default_provider();
-                let tls = tls.clone();
-                let options = lock_core::read_files(move || tls::read_options(&tls)).await;
+                let loader = credentials.tls.clone();
+                let options = lock_core::read_files(move || tls::read_options(&loader)).await;
                 connector = connector.with_tls(certificates.options.update(options)?);
             }
         }
-        if let Some(login) = &login {
+        if let Some(login) = &credentials.login {
             connector = with_login(connector, login, access.uses_sasl)?;
         }
 
@@ -75,9 +76,9 @@ impl Dialer {
             connection_timeout: (wanted / 6).clamp(MIN_CONNECTION_TIMEOUT, longest),
             connect_timeout: timeouts.connect_timeout,
             acls: if access.acl() == Acl::Digest { Acls::creator_all() } else { Acls::anyone_all() },
-            password_hint: login.and_then(|login| login.hint),
+            password_hint: credentials.login.as_ref().and_then(|login| login.hint),
             access,
-            certificates,
+            credentials,
             clock,
         })
     }
@@ -164,7 +165,7 @@ impl Dialer {
 
         // Try each address of the host. If `crate_runs_tls` is set, the attempt above has already failed, and the code
         // below only diagnoses the cause.
-        let loaded = self.certificates.loader.load_standard(self.access.tls.as_ref(), &host.address().host).await;
+        let loaded = self.credentials.tls.load_standard(self.access.tls.as_ref(), &host.address().host).await;
         let tls = &loaded.map_err(Failure::Rejected)?.map(Arc::new);
         let addresses = host.resolve().await.map_err(Failure::Unreachable)?;
         let attempts = addresses.into_iter().map(|address| async move {

@@ -24,7 +24,9 @@ use lock_net::TlsClient;
 use spawns_core::{Spawn, Task};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
-use zookeeper_client::{Client, Error, SessionState};
+use zookeeper_client::{Acls, Client, CreateMode, Error, SessionState};
+
+use crate::error::classify;
 
 /// How long to wait for a server to confirm that a session is closed. An unconfirmed session expires.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -171,6 +173,24 @@ impl Connection {
                 Err(Error::NoNode) => Ok(()),
                 result => result,
             }
+        }
+    }
+
+    /// Fails unless this connection may read `root`, and create and delete its children. The transaction has no effect,
+    /// because its last operation always fails. A missing root passes, since it has no locks.
+    pub(crate) async fn check_permissions(&self, root: &str) -> lock_core::Result<()> {
+        let child = format!("{root}/permission\u{a0}check");
+        let transaction = async {
+            let mut transaction = self.client.new_multi_writer();
+            transaction.add_check_version(if root.is_empty() { "/" } else { root }, -1)?;
+            transaction.add_create(&child, &[], &CreateMode::Persistent.with_acls(Acls::anyone_all()))?;
+            transaction.add_delete(&child, None)?;
+            transaction.add_delete(MISSING_PATH, None)?;
+            Ok(transaction.commit().await?)
+        };
+        match self.response(transaction).await {
+            Ok(_) | Err(Error::NoNode) => Ok(()),
+            Err(error) => Err(classify(error)),
         }
     }
 

@@ -6,7 +6,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use lock_core::internal::{Backoff, ConnectionLog, lock};
 use lock_core::{Address, Clock, Error, ErrorKind, Result, Secret};
-use lock_net::{Authenticator, RemoteHost, SharedTimeouts};
+use lock_net::{Authenticator, CredentialSet, RemoteHost, SharedTimeouts};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::config::Access;
@@ -35,47 +35,59 @@ pub(crate) struct Ensemble {
     pub(crate) timeouts: SharedTimeouts,
     pub(crate) log: ConnectionLog,
     hosts: Vec<RemoteHost>,
+    pub(crate) authenticator: Authenticator,
+    pub(crate) root: String,
     access: Arc<Access>,
-    authenticator: Authenticator,
-    certificates: Arc<Certificates>,
+    certificates: Certificates,
     /// For each server, whether its last connection failed or is still pending. Such servers are tried last.
     suspects: Mutex<Vec<bool>>,
 }
 
 impl Ensemble {
-    pub(crate) fn new(servers: Vec<Address>, access: Arc<Access>) -> Self {
+    pub(crate) fn new(servers: Vec<Address>, access: Arc<Access>, root: String) -> Self {
         let (user, password) = access.login.clone().unzip();
+        let authenticator = Authenticator::new(user.map(Secret::new), password, access.tls.clone());
         Self {
             clock: Clock::system(),
             timeouts: SharedTimeouts::default(),
             log: ConnectionLog::default(),
             hosts: servers.iter().cloned().map(RemoteHost::new).collect(),
+            // In the `digest` scheme, an ACL names the user together with a hash of the password.
+            authenticator: authenticator.with_password_as_identity(!access.uses_sasl),
+            root,
             access,
-            authenticator: Authenticator::new(user.map(Secret::new), password),
-            certificates: Arc::default(),
+            certificates: Certificates::default(),
             suspects: Mutex::new(vec![false; servers.len()]),
             servers,
         }
     }
 
-    /// Creates a dialer with the current credentials and certificates, for a session with the `wanted` timeout, and
-    /// runs `connect` with it. Returns the dialer that worked, and the result of `connect`.
-    pub(crate) async fn with_dialer<T, F>(&self, wanted: Duration, connect: impl Fn(Dialer) -> F) -> Result<(Dialer, T)>
-    where
-        F: Future<Output = Result<T>>,
-    {
+    /// Creates a dialer for a session with the `wanted` timeout, and runs `connect` with it. Returns the dialer that
+    /// worked, and the result of `connect`. `writable` selects a connection in that result, for a check of permissions.
+    pub(crate) async fn with_dialer<T, F: Future<Output = Result<T>>>(
+        &self,
+        wanted: Duration,
+        connect: impl Fn(Dialer) -> F,
+        writable: fn(&T) -> &Connection,
+    ) -> Result<(Dialer, T)> {
         if self.servers.is_empty() {
             return Err(Error::new(ErrorKind::InvalidConfig, "invalid server list: expected at least one server"));
         }
         let connect = &connect;
-        let attempt = |login| async move {
-            let access = Arc::clone(&self.access);
-            let certificates = Arc::clone(&self.certificates);
-            let dialer =
-                Dialer::new(access, certificates, login, self.timeouts.get(), self.clock.clone(), wanted).await?;
+        let attempt = |credentials| async move {
+            let dialer = self.dialer(credentials, wanted).await?;
             Ok((dialer.clone(), connect(dialer).await?))
         };
-        self.authenticator.authenticate(&self.timeouts, attempt).await
+        let check = |(dialer, opened): (Dialer, T)| async move {
+            writable(&opened).check_permissions(&self.root).await?;
+            Ok((dialer, opened))
+        };
+        self.authenticator.authenticate(&self.timeouts, attempt, check).await
+    }
+
+    pub(crate) async fn dialer(&self, credentials: CredentialSet, wanted: Duration) -> Result<Dialer> {
+        let access = Arc::clone(&self.access);
+        Dialer::new(access, &self.certificates, credentials, self.timeouts.get(), self.clock.clone(), wanted).await
     }
 
     /// Opens a session, for which it requests the `wanted` timeout. Uses the first server that grants `at_least` the

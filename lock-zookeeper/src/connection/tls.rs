@@ -3,12 +3,10 @@
 use std::fmt;
 
 use lock_core::{Error, ErrorKind, Result, Tls};
-use lock_net::TlsLoader;
 
-/// The last valid contents of a client's certificate files.
+/// The client crate's last valid TLS settings.
 #[derive(Default)]
 pub(crate) struct Certificates {
-    pub(super) loader: TlsLoader,
     #[cfg(feature = "tls-aws-lc-rs")]
     pub(super) options: lock_net::LastGood<zookeeper_client::TlsOptions>,
 }
@@ -31,13 +29,12 @@ pub(crate) fn check_supported(tls: &Tls) -> Result<()> {
     Err(Error::new(ErrorKind::InvalidConfig, message))
 }
 
-/// Reads the certificates into the client crate's settings. It blocks on file I/O.
+/// Converts the certificates into the client crate's settings. It may block to read the system's trust store.
 #[cfg(feature = "tls-aws-lc-rs")]
-pub(super) fn read_options(tls: &Tls) -> Result<zookeeper_client::TlsOptions> {
-    use lock_core::internal::read_pem;
-
-    let trusted = match tls.ca() {
-        Some(file) => read_pem(file)?,
+pub(super) fn read_options(loader: &lock_net::TlsLoader) -> Result<zookeeper_client::TlsOptions> {
+    let files = loader.files().expect("the authenticator has read the files")?;
+    let trusted = match &files.ca {
+        Some(file) => file.text.expose().to_owned(),
         None => {
             let certificates = rustls_native_certs::load_native_certs().certs;
             certificates.into_iter().map(|der| pem::encode(&pem::Pem::new("CERTIFICATE", der.to_vec()))).collect()
@@ -49,10 +46,10 @@ pub(super) fn read_options(tls: &Tls) -> Result<zookeeper_client::TlsOptions> {
         Error::new(ErrorKind::InvalidConfig, message)
     };
     let options = zookeeper_client::TlsOptions::new().with_pem_ca(&trusted).map_err(|_| invalid("ca"))?;
-    match tls.identity() {
+    match &files.identity {
         None => Ok(options),
         Some((certificate, key)) => {
-            options.with_pem_identity(&read_pem(certificate)?, &read_pem(key)?).map_err(|_| invalid("cert or key"))
+            options.with_pem_identity(certificate.text.expose(), key.text.expose()).map_err(|_| invalid("cert or key"))
         }
     }
 }

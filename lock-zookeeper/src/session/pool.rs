@@ -99,7 +99,7 @@ impl State {
 
 impl SessionPool {
     pub(crate) fn new(config: &ZooKeeperConfig) -> Self {
-        let ensemble = Arc::new(Ensemble::new(config.servers.clone(), Arc::clone(&config.access)));
+        let ensemble = Arc::new(Ensemble::new(config.servers.clone(), Arc::clone(&config.access), config.root.clone()));
         Self { negotiator: Arc::new(Negotiator::new(Arc::clone(&ensemble))), ensemble, state: Arc::default() }
     }
 
@@ -229,7 +229,7 @@ impl SessionPool {
 
     async fn connect(&self, wanted: Duration) -> Result<Session> {
         let open = |dialer| async move { self.negotiator.open(&dialer, wanted).await };
-        let opened = self.ensemble.with_dialer(wanted, open).await;
+        let opened = self.ensemble.with_dialer(wanted, open, |connection| connection).await;
         let (dialer, connection) = opened.inspect_err(|error| self.ensemble.log.failed(error))?;
         Ok(Session::new(connection, &self.ensemble, &dialer))
     }

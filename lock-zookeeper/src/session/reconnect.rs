@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use lock_core::internal::{Backoff, jitter, lock};
 use lock_core::{Error, ErrorKind, Result};
+use lock_net::Authenticator;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use zookeeper_client::Error::SessionExpired;
 use zookeeper_client::SessionInfo;
 
+use crate::config::Acl;
 use crate::connection::dial::Dialer;
 use crate::connection::server_selection::Ensemble;
 use crate::connection::{Connection, Route};
@@ -29,7 +31,9 @@ pub(crate) struct Reconnector {
     state: watch::Sender<State>,
     timeout: Mutex<SessionTimeout>,
     pub(crate) ensemble: Arc<Ensemble>,
+    /// The settings that the session was opened with.
     dialer: Dialer,
+    authenticator: Authenticator,
 }
 
 enum State {
@@ -41,7 +45,9 @@ enum State {
 impl Reconnector {
     pub(crate) fn new(connection: Connection, ensemble: Arc<Ensemble>, dialer: Dialer) -> Self {
         let timeout = Mutex::new(SessionTimeout::new(connection.timeout(), connection.requested_at));
-        Self { state: watch::Sender::new(State::Connected(Arc::new(connection))), timeout, ensemble, dialer }
+        let state = watch::Sender::new(State::Connected(Arc::new(connection)));
+        let authenticator = ensemble.authenticator.for_session(dialer.credentials.clone());
+        Self { state, timeout, ensemble, dialer, authenticator }
     }
 
     pub(crate) fn timeout(&self) -> MutexGuard<'_, SessionTimeout> {
@@ -152,14 +158,19 @@ impl Reconnector {
     /// Opens a throwaway session on a server whose timeout covers every lease. Also returns the settings that worked.
     async fn open_probe(&self, wanted: Duration) -> Result<(Dialer, Connection)> {
         let leased = self.timeout().leased(self.ensemble.clock.now());
-        let connect = |dialer: Dialer| async move { self.ensemble.connect(&dialer, wanted, leased).await };
-        if self.dialer.access.uses_sasl {
-            return self.ensemble.with_dialer(wanted, connect).await;
-        }
-        // The session keeps its old credentials: in the `digest` scheme, the password is a part of the identity that
-        // owns the session's znodes.
-        let probe = connect(self.dialer.clone()).await?;
-        Ok((self.dialer.clone(), probe))
+        let connect = |credentials| async move {
+            let dialer = self.ensemble.dialer(credentials, wanted).await?;
+            let probe = self.ensemble.connect(&dialer, wanted, leased).await?;
+            Ok((dialer, probe))
+        };
+        let check = |(dialer, probe): (Dialer, Connection)| async move {
+            if dialer.access.acl() == Acl::Digest && dialer.credentials.user() != self.dialer.credentials.user() {
+                return Err(Error::new(ErrorKind::Denied, "the znodes of this session belong to the previous user"));
+            }
+            probe.check_permissions(&self.ensemble.root).await?;
+            Ok((dialer, probe))
+        };
+        self.authenticator.authenticate(&self.ensemble.timeouts, connect, check).await
     }
 
     /// Moves the session to the server on `route`, which has `granted` this timeout to the probe. Returns `None` if

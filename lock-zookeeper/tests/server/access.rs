@@ -155,7 +155,13 @@ pub(crate) async fn with_tls_a_revoked_server_certificate_is_rejected() {
     let certificate = Certificate(files.into());
     let service = tls_server(&certificate).await;
     let trusting = |ca: &str| from_url(&service.url_with(&format!("ca={directory}/{ca}&{}", certificate.identity())));
-    acquires(&trusting("other.pem"), &mut claim("a")).await;
+    let connected = trusting("other.pem");
+    acquires(&connected, &mut claim("a")).await;
     let error = trusting("revoked.pem").try_acquire(&claim("b")).await.unwrap_err();
     assert!(error.kind() == ErrorKind::Denied && error.to_string().contains("is revoked"), "{error}");
+
+    // The client does not fall back to the earlier file. The preflight checks open a new connection.
+    std::fs::write(format!("{directory}/other.pem"), revoking(7)).unwrap();
+    let error = refusal(connected.preflight(USUAL_TTL).await).unwrap();
+    assert!(error.to_string().contains("is revoked"), "{error}");
 }
