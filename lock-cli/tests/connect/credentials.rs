@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use crate::support::{TEST_TIMEOUT, within};
 
-const NEW_PASSWORD: &str = "hunter2-second";
+pub(super) const NEW_PASSWORD: &str = "hunter2-second";
 
 async fn start(kind: Kind) -> Deployment {
     Deployment::start_with(kind, Options { has_password: true, ..Options::relayed() }).await.unwrap()
@@ -26,7 +26,7 @@ async fn rotate(service: &Deployment) {
     service.each_relay(Relay::reset);
 }
 
-fn with_password_file(service: &Deployment) -> (LockConfig, NamedTempFile) {
+pub(super) fn with_password_file(service: &Deployment) -> (LockConfig, NamedTempFile) {
     let file = NamedTempFile::new().unwrap();
     fs::write(&file, PASSWORD).unwrap();
     let url = service.url_for(Access { userinfo: Some("app@".into()), ..service.access.clone() });

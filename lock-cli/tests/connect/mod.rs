@@ -4,13 +4,14 @@ mod containers;
 mod credentials;
 mod dns;
 mod environment;
+mod identity;
 mod libpq;
 mod timeouts;
 mod tls;
 mod tls_pairs;
 mod wait;
 
-use lock_lab::{Extra, MINIO, POSTGRES, REDIS, ZOOKEEPER, tests};
+use lock_lab::{ETCD, Extra, MINIO, POSTGRES, REDIS, ZOOKEEPER, tests};
 use lock_matrix::Kind::{self, Etcd, MySql, Postgres, Redis, Redlock, S3, ZooKeeper};
 use lock_matrix::{Tests, calls};
 
@@ -31,6 +32,7 @@ pub(crate) fn register(tests: &mut Tests) {
         credentials::each_service_of_a_migration_has_its_own_provider,
         dns::a_replica_is_skipped_and_a_second_primary_reported,
         dns::a_rotation_does_not_wait_for_a_bad_address,
+        identity::tls_files_that_work_are_adopted,
         timeouts::a_write_pause_is_not_a_dead_connection,
         tls::ssl_cert_reqs_has_the_spellings_of_redis_py,
         wait::a_permanent_error_is_not_retried,
@@ -49,6 +51,9 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(Some(REDIS), on_redis);
     tests.add(Some(MINIO), tests![dns::a_proxy_may_drop_the_probe_of_an_address]);
     tests.add(Some(ZOOKEEPER), tests![tls::zookeeper_explains_what_its_client_cannot_do]);
+    tests
+        .add(Some(ZOOKEEPER), Extra::MATRIX.tests(tests![identity::zookeeper_keeps_the_identity_that_owns_its_znodes]));
+    tests.add(Some(ETCD), Extra::MATRIX.tests(tests![identity::etcd_keeps_its_user_when_it_renews_a_token]));
     if containers::are_permitted() {
         let current = tests![
             containers::readers_share_a_lock_across_time_namespaces,
@@ -73,6 +78,14 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_servers(dns::a_holder_follows_a_change_of_address).in_ci(&[Redis, Etcd]);
     tests.on_servers(dns::a_lost_query_is_repeated).in_ci(&[Redis, Etcd]);
     tests.on_servers(dns::a_slow_lookup_fits_the_default_timeouts).in_ci(&[Redis, Etcd]);
+    tests.on_servers(identity::a_password_file_may_be_deleted_or_emptied).in_ci(&[Redis]);
+    tests.on_servers(identity::a_user_without_permission_is_not_adopted).and_cluster().in_ci(&[Redis, Etcd, Postgres]);
+    tests
+        .on_servers(identity::a_user_with_permission_is_adopted)
+        .and_cluster()
+        .except(&[S3], "MinIO's temporary keys end with the password of the user that they replace")
+        .in_ci(&[Redis, Postgres]);
+    tests.on_servers(identity::tls_files_that_do_not_work_are_not_adopted).in_ci(&[Redis]);
     tests.on_servers(timeouts::a_dead_connection_is_replaced_despite_long_timeouts).in_ci(&[Redis, Etcd]);
     tests.on_servers(timeouts::a_long_op_timeout_outlasts_a_stall).in_ci(&[Redis, Etcd]);
     tests.on_servers(timeouts::a_slow_handshake_may_take_the_connect_timeout).in_ci(&[Redis, Etcd]);

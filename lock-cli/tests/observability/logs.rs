@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use lock_config::connect;
 use lock_core::Lock;
 use lock_lab::Relay;
-use lock_matrix::{Deployment, Kind};
+use lock_matrix::{Certificate, Deployment, Kind};
 use serde_json::json;
 
 use crate::captured::CapturedLog;
@@ -59,4 +59,14 @@ pub(crate) async fn redlock_logs_a_server_that_is_down() {
     let lock = connect_to(&service, json!({})).await.lock("a");
     take_down(&service.relays[2]);
     until_logged(&lock, "lock.connection_failed", &service.relays[2]).await;
+}
+
+pub(crate) async fn keeping_an_earlier_authority_is_logged() {
+    let certificate = Certificate::signed();
+    let service = Deployment::with_tls(Kind::Redis, &certificate).await;
+    let lock = connect(&service.url()).await.unwrap().lock("a");
+    std::fs::copy(Certificate::signed().ca(), certificate.ca()).unwrap();
+    service.each_relay(Relay::reset);
+    lock.run(|_| async {}).await.unwrap();
+    assert_eq!(LOG.events("lock.stale_settings", "not signed by a trusted authority").len(), 1);
 }

@@ -36,6 +36,7 @@ fn main() -> ExitCode {
     let on_redis = tests![
         exit::a_held_lock_stays_and_an_outage_does_not_prevent_the_exit,
         observer::follow_reports_an_outage_and_the_recovery,
+        logs::keeping_an_earlier_authority_is_logged,
         logs::redlock_logs_a_server_that_is_down,
         metrics_file::a_command_that_an_outage_ends_counts_as_one_loss,
         metrics_file::an_unreachable_service_counts_as_a_failed_acquisition,

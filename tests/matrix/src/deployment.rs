@@ -7,6 +7,7 @@ use lock_lab::{Data, Direction, Flow, Kubernetes, Relay, Server, ServerError};
 use crate::backends::Kind;
 use crate::certificate::Certificate;
 use crate::servers::{Access, Options, PASSWORD, Servers};
+use crate::users::Users;
 
 /// A lock service that starts without data. It runs until the last clone of this value is dropped.
 #[derive(Clone)]
@@ -118,6 +119,17 @@ impl Deployment {
     /// Changes the password of the user `app`. On some backends, this restarts the servers.
     pub async fn set_password(&self, password: &str) {
         self.servers.set_password(password).await;
+    }
+
+    /// Adds users to a deployment with a password. A client must hold a lock, so that the objects to grant exist.
+    pub async fn add_users(&self) -> Users {
+        self.servers.add_users().await
+    }
+
+    /// On etcd and ZooKeeper, where a client certificate names the user, reserves the locks for the subject of
+    /// [`Certificate::signed`]. A client must hold a lock.
+    pub fn restrict_to_certificate(&self) {
+        self.servers.restrict_to_certificate();
     }
 
     /// Kills all servers, and starts them again.

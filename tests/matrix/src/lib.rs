@@ -11,6 +11,7 @@ mod deployment;
 pub mod interceptor;
 mod registry;
 mod servers;
+mod users;
 
 pub use assertions::{assert_fails, until};
 pub use backends::Kind;
@@ -20,3 +21,4 @@ pub use date_shift::DateShift;
 pub use deployment::Deployment;
 pub use registry::{GenericTest, Tests};
 pub use servers::{Access, Options, PASSWORD};
+pub use users::Users;

@@ -9,6 +9,7 @@ use lock_core::async_trait;
 use lock_lab::{Data, Server, Setup};
 
 use crate::certificate::Certificate;
+use crate::users::Users;
 
 /// The initial password of the user `app`.
 pub const PASSWORD: &str = "hunter2-first";
@@ -93,6 +94,14 @@ pub(crate) trait Servers: Any + Send + Sync {
     async fn set_password(&self, _password: &str) {
         panic!("this deployment has no passwords");
     }
+
+    /// See [`Deployment::add_users`](crate::Deployment::add_users).
+    async fn add_users(&self) -> Users {
+        panic!("this deployment has no users");
+    }
+
+    /// See [`Deployment::restrict_to_certificate`](crate::Deployment::restrict_to_certificate).
+    fn restrict_to_certificate(&self) {}
 
     fn tls_addresses(&self) -> Vec<SocketAddr> {
         self.all().iter().map(Server::address).collect()

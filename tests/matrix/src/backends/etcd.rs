@@ -4,7 +4,9 @@ use std::process::Command;
 use lock_core::async_trait;
 use lock_lab::{Port, Server, ServerError, Setup, etcd};
 
+use crate::certificate::SIGNED_NAME;
 use crate::servers::{Access, Options, PASSWORD, Servers, run};
+use crate::users::Users;
 
 struct Etcd {
     servers: Vec<Server>,
@@ -56,6 +58,27 @@ impl Servers for Etcd {
 
     async fn set_password(&self, password: &str) {
         self.etcdctl(&format!("--user=root:fixed user passwd app --interactive=false <<<'{password}'"));
+    }
+
+    async fn add_users(&self) -> Users {
+        let as_root = |command: String| self.etcdctl(&format!("--user=root:fixed {command}"));
+        for name in Users::NAMES {
+            as_root(format!("user add {name}:{}", Users::password(name)));
+        }
+        for (name, permission) in [("reader", "read"), ("successor", "readwrite")] {
+            as_root(format!("role add {name}"));
+            as_root(format!("role grant-permission {name} --prefix=true {permission} lock/"));
+            as_root(format!("user grant-role {name} {name}"));
+        }
+        Users::named()
+    }
+
+    fn restrict_to_certificate(&self) {
+        self.etcdctl(&format!("user add '{SIGNED_NAME}:unused'"));
+        self.etcdctl(&format!("user grant-role '{SIGNED_NAME}' root"));
+        for command in ["user add root:fixed", "auth enable"] {
+            self.etcdctl(command);
+        }
     }
 
     fn tls_addresses(&self) -> Vec<SocketAddr> {

@@ -8,10 +8,11 @@ use lock_core::async_trait;
 use lock_lab::{Data, Kubernetes, Server, ServerError};
 
 use crate::servers::{Access, Options, PASSWORD, Servers};
+use crate::users::Users;
 
 pub(super) async fn start(options: Options<'_>) -> Result<Kubernetes, ServerError> {
     Kubernetes::start_with(|setup| {
-        let setup = setup.with_args(options.settings).with_file("users", user(PASSWORD)).with_persistent_files();
+        let setup = setup.with_args(options.settings).with_file("users", users(PASSWORD)).with_persistent_files();
         let Some(tls) = options.tls else { return setup };
         let setup = setup.with_args(["--tls-cert-file", &tls.path(), "--tls-private-key-file", &tls.key()]);
         // `AlwaysAllow` authorizes every authenticated user, but does not admit anonymous requests.
@@ -21,9 +22,10 @@ pub(super) async fn start(options: Options<'_>) -> Result<Kubernetes, ServerErro
     .await
 }
 
-/// Returns the line of the server's token file that defines the user `app`.
-fn user(token: &str) -> String {
-    format!("{token},app,2,system:masters\n")
+/// Returns the lines of the server's token file that define `app` with this token, and the other users.
+fn users(token: &str) -> String {
+    let others = Users::NAMES.map(|name| format!("{},{name},{name}\n", Users::password(name)));
+    format!("{token},app,2,system:masters\n{}", others.concat())
 }
 
 #[async_trait]
@@ -48,10 +50,18 @@ impl Servers for Kubernetes {
 
     async fn set_password(&self, password: &str) {
         let file = self.api_server.directory().join("users");
-        let users = fs::read_to_string(&file).unwrap();
-        let administrator = users.lines().next().unwrap();
-        fs::write(file, format!("{administrator}\n{}", user(password))).unwrap();
+        let lines = fs::read_to_string(&file).unwrap();
+        let administrator = lines.lines().next().unwrap();
+        fs::write(file, format!("{administrator}\n{}", users(password))).unwrap();
         Kubernetes::restart(self).await.unwrap();
+    }
+
+    async fn add_users(&self) -> Users {
+        for (name, verbs) in [("reader", "get,list,watch"), ("successor", "*")] {
+            self.kubectl(&format!("-n default create role {name} --verb={verbs} --resource=leases"), "");
+            self.kubectl(&format!("-n default create rolebinding {name} --role={name} --user={name}"), "");
+        }
+        Users::named()
     }
 
     async fn restart(&self, data: Data) {

@@ -2,6 +2,7 @@ use lock_core::async_trait;
 use lock_lab::{Port, Server, ServerError, Setup, mysql, mysql_query};
 
 use crate::servers::{Access, Options, PASSWORD, Servers};
+use crate::users::Users;
 
 struct MySql {
     server: Server,
@@ -37,5 +38,14 @@ impl Servers for MySql {
 
     async fn set_password(&self, password: &str) {
         mysql_query(self.server.address(), &format!("ALTER USER app IDENTIFIED BY '{password}'")).await.unwrap();
+    }
+
+    async fn add_users(&self) -> Users {
+        let users = Users::NAMES.map(|name| format!("CREATE USER {name} IDENTIFIED BY '{}';", Users::password(name)));
+        // A user needs some permission in the database to log in.
+        let grants = "GRANT CREATE TEMPORARY TABLES ON shop.* TO stranger; GRANT SELECT ON shop.* TO reader;
+            GRANT SELECT, INSERT, UPDATE, DELETE ON fencelock_records TO successor";
+        mysql_query(self.server.address(), &(users.concat() + grants)).await.unwrap();
+        Users::named()
     }
 }

@@ -2,6 +2,7 @@ use lock_core::async_trait;
 use lock_lab::{Port, Server, ServerError, Setup, postgres, psql};
 
 use crate::servers::{Access, Options, PASSWORD, Servers, run};
+use crate::users::Users;
 
 struct Postgres {
     server: Server,
@@ -41,5 +42,14 @@ impl Servers for Postgres {
 
     async fn set_password(&self, password: &str) {
         run(psql(self.server.address()).args(["-c", &format!("ALTER USER app PASSWORD '{password}'")]));
+    }
+
+    async fn add_users(&self) -> Users {
+        let users = Users::NAMES.map(|name| format!("CREATE USER {name} PASSWORD '{}';", Users::password(name)));
+        let grants = "GRANT USAGE ON SCHEMA fencelock TO reader, successor;
+            GRANT SELECT ON ALL TABLES IN SCHEMA fencelock TO reader;
+            GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA fencelock TO successor";
+        run(psql(self.server.address()).args(["-c", &(users.concat() + grants)]));
+        Users::named()
     }
 }

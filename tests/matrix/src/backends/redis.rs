@@ -4,6 +4,9 @@ use lock_core::async_trait;
 use lock_lab::{Port, Probe, RedisCluster, Server, ServerError, Setup, redis};
 
 use crate::servers::{Access, Options, PASSWORD, Servers};
+use crate::users::Users;
+
+const ALL_PERMISSIONS: &str = "~* &* +@all";
 
 /// A single Redis server, or the independent servers of a Redlock deployment.
 #[derive(Default)]
@@ -45,10 +48,11 @@ impl Servers for Redis {
     }
 
     async fn set_password(&self, password: &str) {
-        let command = Probe::new(format!("ACL SETUSER app reset on >{password} ~* &* +@all\r\n"), "+OK");
-        for server in &self.servers {
-            assert!(command.succeeds(server.address()).await);
-        }
+        set_user(&self.servers, "app", password, ALL_PERMISSIONS).await;
+    }
+
+    async fn add_users(&self) -> Users {
+        add_users(&self.servers).await
     }
 
     fn tls_addresses(&self) -> Vec<SocketAddr> {
@@ -56,11 +60,31 @@ impl Servers for Redis {
     }
 }
 
-pub(super) async fn start_cluster(options: Options<'_>) -> Result<RedisCluster, ServerError> {
-    assert!(options.round_trip.is_none(), "a cluster would redirect its clients past the relays");
-    RedisCluster::start(3, 0, |setup, _| setup.with_args(options.settings)).await
+async fn set_user(servers: &[Server], name: &str, password: &str, permissions: &str) {
+    let command = Probe::new(format!("ACL SETUSER {name} reset on >{password} {permissions}\r\n"), "+OK");
+    for server in servers {
+        assert!(command.succeeds(server.address()).await);
+    }
 }
 
+async fn add_users(servers: &[Server]) -> Users {
+    let permissions = ["~other:* &* +@all", "~* &* +@all -@write", "~lock:* &lock:* +@all"];
+    for (name, permissions) in Users::NAMES.into_iter().zip(permissions) {
+        set_user(servers, name, &Users::password(name), permissions).await;
+    }
+    Users::named()
+}
+
+pub(super) async fn start_cluster(options: Options<'_>) -> Result<RedisCluster, ServerError> {
+    assert!(options.round_trip.is_none(), "a cluster would redirect its clients past the relays");
+    let cluster = RedisCluster::start(3, 0, |setup, _| setup.with_args(options.settings)).await?;
+    if options.has_password {
+        cluster.set_password(PASSWORD).await;
+    }
+    Ok(cluster)
+}
+
+#[async_trait]
 impl Servers for RedisCluster {
     fn all(&self) -> &[Server] {
         self.servers()
@@ -68,5 +92,13 @@ impl Servers for RedisCluster {
 
     fn url(&self, access: &Access) -> String {
         access.url("redis+cluster")
+    }
+
+    async fn set_password(&self, password: &str) {
+        set_user(self.servers(), "app", password, ALL_PERMISSIONS).await;
+    }
+
+    async fn add_users(&self) -> Users {
+        add_users(self.servers()).await
     }
 }

@@ -1,11 +1,12 @@
 //! Deploys MinIO. If the options ask for a password, MinIO's root user is `app`.
 use std::process::Command;
 
-use lock_core::async_trait;
+use lock_core::{Credentials, async_trait};
 use lock_lab::{Data, MINIO_KEYS, Port, Probe, Server, ServerError, Setup, minio};
 
 use crate::assertions::until;
 use crate::servers::{Access, Options, PASSWORD, Servers};
+use crate::users::Users;
 
 struct Minio {
     server: Server,
@@ -39,6 +40,22 @@ fn setup(port: Port, options: Options<'_>) -> Setup {
         .with_probe(Probe::new("GET / HTTP/1.0\r\n\r\n", "HTTPS"))
 }
 
+impl Minio {
+    /// Returns temporary keys of `app`, which allow only the `actions`: a JSON list without its brackets.
+    fn assume_role(&self, actions: &str) -> Credentials {
+        let statement = format!(r#"{{"Effect":"Allow","Action":[{actions}],"Resource":"arn:aws:s3:::*"}}"#);
+        let policy = format!(r#"Policy={{"Version":"2012-10-17","Statement":[{statement}]}}"#);
+        let mut curl = Command::new("curl");
+        curl.args("-q --silent --fail --noproxy * --max-time 60 --aws-sigv4 aws:amz:us-east-1:sts".split(' '));
+        curl.args(["--user", &format!("app:{PASSWORD}"), "--data", "Action=AssumeRole&Version=2011-06-15"]);
+        let output = curl.args(["--data-urlencode", &policy, &format!("http://{}/", self.server.address())]).output();
+        let response = String::from_utf8(output.unwrap().stdout).unwrap();
+        let field = |name: &str| response.split(&format!("<{name}>")).nth(1).unwrap().split('<').next().unwrap();
+        let keys = Credentials::new(field("SecretAccessKey")).with_user(field("AccessKeyId"));
+        keys.with_session_token(field("SessionToken"))
+    }
+}
+
 #[async_trait]
 impl Servers for Minio {
     fn all(&self) -> &[Server] {
@@ -58,5 +75,13 @@ impl Servers for Minio {
     async fn set_password(&self, password: &str) {
         std::fs::write(self.server.directory().join("root-password"), password).unwrap();
         self.restart(Data::Kept).await;
+    }
+
+    async fn add_users(&self) -> Users {
+        Users {
+            stranger: self.assume_role(r#""s3:ListAllMyBuckets""#),
+            reader: self.assume_role(r#""s3:GetObject","s3:ListBucket""#),
+            successor: self.assume_role(r#""s3:*""#),
+        }
     }
 }

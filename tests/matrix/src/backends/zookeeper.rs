@@ -1,9 +1,14 @@
 use std::net::SocketAddr;
+use std::process::Command;
 
 use lock_core::async_trait;
-use lock_lab::{Data, Port, Server, ServerError, Setup, wait_for_tls, zookeeper};
+use lock_lab::{Data, Port, Server, ServerError, Setup, ZOOKEEPER, wait_for_tls, zookeeper};
 
-use crate::servers::{Access, Options, PASSWORD, Servers};
+use crate::certificate::SIGNED_NAME;
+use crate::servers::{Access, Options, PASSWORD, Servers, run};
+use crate::users::Users;
+
+const LOGIN_MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule";
 
 struct ZooKeeper {
     servers: Vec<Server>,
@@ -51,8 +56,20 @@ fn configure(mut setup: Setup, tls_port: &Port, options: Options<'_>) -> Setup {
 }
 
 fn jaas(password: &str) -> String {
-    let module = "org.apache.zookeeper.server.auth.DigestLoginModule";
-    format!(r#"Server {{ {module} required user_app="{password}" user_other="hunter3"; }};"#)
+    let others = Users::NAMES.map(|name| format!(r#"user_{name}="{}""#, Users::password(name))).join(" ");
+    format!(r#"Server {{ {LOGIN_MODULE} required user_app="{password}" user_other="hunter3" {others}; }};"#)
+}
+
+impl ZooKeeper {
+    /// Sets the ACL of the default root. `jaas` is the client's JAAS file.
+    fn set_acl(&self, acl: &str, jaas: &str) {
+        let server = &self.servers[0];
+        std::fs::write(server.directory().join("client.conf"), jaas).unwrap();
+        let flags = "-XX:TieredStopAtLevel=1 -Djava.security.auth.login.config=client.conf";
+        let mut client = Command::new(ZOOKEEPER.name.replace("zkServer", "zkCli"));
+        client.current_dir(server.directory()).env("CLIENT_JVMFLAGS", flags);
+        run(client.args(["-server", &server.address().to_string(), "setAcl", "/lock", acl]));
+    }
 }
 
 #[async_trait]
@@ -74,6 +91,16 @@ impl Servers for ZooKeeper {
             std::fs::write(server.directory().join("jaas.conf"), jaas(password)).unwrap();
         }
         self.restart(Data::Kept).await;
+    }
+
+    async fn add_users(&self) -> Users {
+        let jaas = format!(r#"Client {{ {LOGIN_MODULE} required username="app" password="{PASSWORD}"; }};"#);
+        self.set_acl("sasl:app:cdrwa,sasl:reader:r,sasl:successor:cdr", &jaas);
+        Users::named()
+    }
+
+    fn restrict_to_certificate(&self) {
+        self.set_acl(&format!("x509:CN={SIGNED_NAME}:cdr"), "");
     }
 
     fn tls_addresses(&self) -> Vec<SocketAddr> {
