@@ -9,22 +9,28 @@ use crate::support::shell::Shell;
 
 const DEFAULT_FILE: &str = ".postgresql/root.crt";
 
-/// Starts a server whose certificate names 127.0.0.1. The role `strict` needs TLS, and the role `postgres` does not.
-///
-/// The shell has the server's authority in `right.crt`, another one in `wrong.crt`, and none in `empty.crt`.
-async fn start() -> (Server, Shell) {
-    let certificate = Certificate::signed();
-    let read = |path: String| fs::read_to_string(path).unwrap();
+/// Starts a server with the role `strict`, which needs TLS.
+async fn start_with(certificate: &str, key: &str) -> Server {
     let server = Server::start(|port| {
         postgres(port)
-            .with_file("server.crt", read(certificate.path()))
-            .with_file("server.key", read(certificate.key()))
+            .with_file("server.crt", certificate)
+            .with_file("server.key", key)
             .with_file("rules.conf", "host all postgres all trust\nhostssl all strict all trust")
             .with_args(["--ssl=on", "--ssl-cert-file=../server.crt", "--ssl-key-file=../server.key"])
             .with_args(["--hba-file=rules.conf"])
     });
     let server = server.await.unwrap();
     assert!(psql(server.address()).args(["-c", "CREATE USER strict SUPERUSER"]).status().unwrap().success());
+    server
+}
+
+/// Starts a server whose certificate names 127.0.0.1.
+///
+/// The shell has the server's authority in `right.crt`, another one in `wrong.crt`, and none in `empty.crt`.
+async fn start() -> (Server, Shell) {
+    let certificate = Certificate::signed();
+    let read = |path: String| fs::read_to_string(path).unwrap();
+    let server = start_with(&read(certificate.path()), &read(certificate.key())).await;
 
     let shell = Shell::new();
     fs::create_dir(shell.directory().join(".postgresql")).unwrap();
@@ -60,6 +66,49 @@ pub(crate) async fn the_default_root_certificate_applies_whenever_tls_is_require
         }
         // The file does not turn optional TLS into plain text, which the server would refuse.
         shell.expect(&run(file), &strict(""), 0, "").await;
+    }
+}
+
+/// Shell functions. `sign NAME ISSUER EXTENSIONS [DAYS]` writes X.509 version 1 for no extensions, if OpenSSL still can.
+const SIGNING: &str = r#"
+    new_key='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+    root() { openssl req -x509 $new_key -keyout $1.key -out $1.crt -subj /CN=root; }
+    sign() {
+        printf '%s\n' $3 >extensions
+        openssl req -new $new_key -keyout $1.key -subj /CN=$1 |
+            openssl x509 -req -days ${4:-1} -CA $2.crt -CAkey $2.key ${3:+-extfile extensions} -out $1.crt
+    }
+    ca=basicConstraints=critical,CA:TRUE
+"#;
+
+pub(crate) async fn a_chain_that_rustls_refuses_is_judged_as_by_psql() {
+    let shell = Shell::new();
+    shell.expect(&format!("{SIGNING} root root; root impostor; sign server root"), "", 0, "").await;
+    let file = |name: &str| fs::read_to_string(shell.directory().join(name)).unwrap();
+    for (commands, is_valid) in [
+        ("sign server root", true),
+        ("sign server root $ca", true),
+        ("sign a root $ca; sign b a $ca,pathlen:0; sign server b; cat a.crt b.crt >>server.crt", true),
+        ("sign server impostor", false),
+        ("sign server impostor $ca; cat impostor.crt >>server.crt", false),
+        ("sign server root '' -1", false),
+        ("sign server root \"$ca extendedKeyUsage=clientAuth\"", false),
+        ("sign a root $ca; sign server a", false),
+        ("sign a root; sign server a; cat a.crt >>server.crt", false),
+        ("sign a root basicConstraints=CA:FALSE; sign server a; cat a.crt >>server.crt", false),
+        ("sign a root $ca -1; sign server a; cat a.crt >>server.crt", false),
+        ("sign a root \"$ca keyUsage=digitalSignature\"; sign server a; cat a.crt >>server.crt", false),
+        ("sign a root $ca,pathlen:0; sign b a $ca; sign server b; cat b.crt a.crt >>server.crt", false),
+    ] {
+        shell.expect(&format!("set -e; {SIGNING} {commands}"), "", 0, "").await;
+        let server = start_with(&file("server.crt"), &file("server.key")).await;
+        let psql = psql(server.address()).get_program().display().to_string();
+        let url = url(server.address(), "sslmode=require&sslrootcert=root.crt");
+        for client in [&format!(r#"{psql} -Xw "$1" -c 'SELECT 1'"#), r#"lockctl list --url "$1""#] {
+            let (status, output) = shell.run(client, &url).await;
+            let has_tls_failed = output.contains("SSL error") || output.contains("TLS failed");
+            assert_eq!((status == 0, has_tls_failed), (is_valid, !is_valid), "{commands}; {client}: {output}");
+        }
     }
 }
 

@@ -45,7 +45,13 @@ pub(crate) fn register(tests: &mut Tests) {
         libpq::the_default_root_certificate_applies_whenever_tls_is_required,
     ];
     tests.add(Some(POSTGRES), on_postgres);
-    tests.add(Some(POSTGRES), Extra::POSTGRES.tests(tests![libpq::lockctl_accepts_the_same_servers_as_psql]));
+    tests.add(
+        Some(POSTGRES),
+        Extra::POSTGRES.tests(tests![
+            libpq::lockctl_accepts_the_same_servers_as_psql,
+            libpq::a_chain_that_rustls_refuses_is_judged_as_by_psql
+        ]),
+    );
     tests.add(None, local);
     tests.add(None, Extra::MATRIX.tests(tests![tls_pairs::no_pair_lowers_verification_in_jdbc_urls]));
     tests.add(Some(REDIS), on_redis);

@@ -15,11 +15,12 @@ use tokio::task::spawn_blocking;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use super::certificate::{public_key, signature_algorithm};
 use super::error_messages::tls_failure;
 use super::pem::{Certificates, Pem};
 use super::provider::provider;
 use super::server_certificate::ServerCertificate;
-use super::verifier::{Verifier, public_key, signature_algorithm};
+use super::verifier::Verifier;
 use crate::error::io_error;
 use crate::last_good::LastGood;
 use crate::timeouts::as_tls_handshake;

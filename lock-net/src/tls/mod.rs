@@ -1,10 +1,14 @@
 //! TLS for a client, if a feature selects a crypto provider.
 #[cfg(feature = "_tls")]
+mod certificate;
+#[cfg(feature = "_tls")]
 mod client;
 #[cfg(not(feature = "_tls"))]
 mod disabled;
 #[cfg(feature = "_tls")]
 mod error_messages;
+#[cfg(feature = "_tls")]
+mod lenient_chain;
 mod pem;
 #[cfg(feature = "_tls")]
 mod provider;

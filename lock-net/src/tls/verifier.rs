@@ -7,16 +7,12 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_t
 use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use x509_cert::certificate::{CertificateInner, Raw, Version};
-use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
-use x509_cert::der::{Decode, Encode};
-use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
+use x509_cert::der::Decode;
+use x509_cert::ext::pkix::SubjectAltName;
 
+use super::certificate::{Certificate, check_validity};
+use super::lenient_chain::LenientChain;
 use crate::error::WRONG_KEY;
-
-/// A certificate that is parsed with the lenient profile `Raw`. That profile accepts what OpenSSL accepts, such as a
-/// serial number of more than 20 bytes.
-type Certificate = CertificateInner<Raw>;
 
 /// The verification of rustls, extended by pinning.
 ///
@@ -42,31 +38,10 @@ impl Verifier {
         Certificate::from_der(der).ok()
     }
 
-    /// Returns the parsed certificate, if it has X.509 version 1, a certificate in the `ca` file has signed it, and no
-    /// name is checked. OpenSSL accepts such a certificate, and before 3.2 `openssl x509 -req` writes one by default.
-    fn trusted_version_1(&self, der: &CertificateDer<'_>) -> Option<Certificate> {
-        let certificate = Certificate::from_der(der).ok()?;
-        let contents = certificate.tbs_certificate();
-        if self.checks_name || contents.version() != Version::V1 {
-            return None;
-        }
-        let message = contents.to_der().ok()?;
-        let signature = certificate.signature().as_bytes()?;
-        let has_signed = |authority: Certificate| {
-            let authority = authority.tbs_certificate();
-            let key = authority.subject_public_key_info().subject_public_key.raw_bytes();
-            let mut algorithms = self.algorithms.all.iter();
-            authority.subject() == contents.issuer()
-                && algorithms.any(|algorithm| algorithm.verify_signature(key, &message, signature).is_ok())
-        };
-        let is_trusted = self.pinned.iter().filter_map(|der| Certificate::from_der(der).ok()).any(has_signed);
-        if is_trusted { Some(certificate) } else { None }
-    }
-
     /// Verifies a handshake signature, normally by calling `standard`, which is the check of rustls.
     ///
-    /// A certificate needs no chain from rustls if it is pinned or a trusted one of version 1, or if verification is
-    /// off. If rustls cannot parse such a certificate, the signature is checked directly against its public key.
+    /// `verify_server_cert` can accept a certificate that rustls cannot parse. The signature is then checked directly
+    /// against the certificate's public key.
     fn verify_signature(
         &self,
         message: &[u8],
@@ -74,9 +49,8 @@ impl Verifier {
         signed: &DigitallySignedStruct,
         standard: impl FnOnce() -> Result<HandshakeSignatureValid, Error>,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let needs_no_chain = self.roots.is_none() || self.pinned.contains(der) || self.trusted_version_1(der).is_some();
         let result = match Certificate::from_der(der) {
-            Ok(certificate) if needs_no_chain && ParsedCertificate::try_from(der).is_err() => {
+            Ok(certificate) if ParsedCertificate::try_from(der).is_err() => {
                 self.verify_with_key(message, &certificate, signed)
             }
             _ => standard(),
@@ -106,45 +80,13 @@ impl Verifier {
     }
 }
 
-/// Checks the validity period of a pinned certificate. Also checks the purpose if the certificate lists purposes, and
-/// the name if the certificate lists alternative names.
-fn verify_pinned(
-    certificate: &Certificate,
-    der: &CertificateDer<'_>,
-    name: Option<&ServerName<'_>>,
-    now: UnixTime,
-) -> Result<(), Error> {
-    let contents = certificate.tbs_certificate();
-    if now.as_secs() < contents.validity().not_before.to_unix_duration().as_secs() {
-        return Err(CertificateError::NotValidYet.into());
-    }
-    if now.as_secs() > contents.validity().not_after.to_unix_duration().as_secs() {
-        return Err(CertificateError::Expired.into());
-    }
-
-    let usage = contents.get_extension::<ExtendedKeyUsage>().map_err(|_| CertificateError::BadEncoding)?;
-    if let Some((_is_critical, ExtendedKeyUsage(purposes))) = usage
-        && !purposes.contains(&ID_KP_SERVER_AUTH)
-    {
-        return Err(CertificateError::InvalidPurpose.into());
-    }
-
-    let Some(name) = name else { return Ok(()) };
-    let names_no_host = matches!(contents.get_extension::<SubjectAltName>(), Ok(None));
+/// Checks the name of a pinned certificate, if the certificate lists alternative names.
+fn verify_pinned_name(certificate: &Certificate, der: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), Error> {
+    let names_no_host = matches!(certificate.tbs_certificate().get_extension::<SubjectAltName>(), Ok(None));
     if names_no_host {
         return Ok(());
     }
     verify_server_name(&ParsedCertificate::try_from(der)?, name)
-}
-
-/// Returns the object identifier of the algorithm that signed a certificate.
-pub(super) fn signature_algorithm(der: &CertificateDer<'_>) -> Option<String> {
-    Some(Certificate::from_der(der).ok()?.signature_algorithm().oid.to_string())
-}
-
-/// Returns the certificate's `SubjectPublicKeyInfo` in DER.
-pub(super) fn public_key(der: &CertificateDer<'_>) -> Option<Vec<u8>> {
-    Certificate::from_der(der).ok()?.tbs_certificate().subject_public_key_info().to_der().ok()
 }
 
 impl ServerCertVerifier for Verifier {
@@ -157,8 +99,16 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let required_name = if self.checks_name { Some(name) } else { None };
-        if let Some(certificate) = self.pinned(der).or_else(|| self.trusted_version_1(der)) {
-            verify_pinned(&certificate, der, required_name, now)?;
+        let chain = LenientChain { authorities: &self.pinned, intermediates, algorithms: self.algorithms.all, now };
+        if let Some(certificate) = self.pinned(der) {
+            check_validity(&certificate, now)?;
+            if let Some(name) = required_name {
+                verify_pinned_name(&certificate, der, name)?;
+            }
+        } else if required_name.is_none()
+            && let Some(certificate) = chain.verify(der)
+        {
+            check_validity(&certificate, now)?;
         } else if let Some(roots) = &self.roots {
             let certificate = ParsedCertificate::try_from(der)?;
             verify_server_cert_signed_by_trust_anchor(&certificate, roots, intermediates, now, self.algorithms.all)?;
