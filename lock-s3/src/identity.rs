@@ -94,10 +94,11 @@ impl Identity {
     }
 
     pub(crate) fn resolved_options(&self) -> ResolvedOptions {
-        let Bucket { target, config, options, .. } = &*self.bucket;
+        let Bucket { target, environment, config, options } = &*self.bucket;
         let location = lock(options).location.clone();
         let mut resolved = ResolvedOptions::default();
-        resolved.variables.extend(nested::variable(config, &location, &self.keys));
+        let fingerprint = nested::fingerprint(target, environment, &self.keys);
+        resolved.variables.extend(nested::variable(config, &location, fingerprint));
         if let Authorities::Bundle(file) = &target.authorities
             && location.server.has_tls
             && config.tls.ca().is_none()
@@ -138,7 +139,6 @@ impl Source {
             Some(bucket) => Arc::clone(bucket),
             None => self.resolve(&files)?,
         };
-        bucket.target.check_profile(&self.environment, &files)?;
 
         let authorities = bucket.target.authorities.clone();
         let tls = self.config.tls.clone();
@@ -179,8 +179,10 @@ impl Load for Source {
         };
         let fetched = target.keys.fetch(&settings.files, &services, &self.sso).await;
         let keys = fetched.map_err(|error| explain(error, target))?;
-        if !target.is_server_of_keys {
-            nested::check_keys(&self.config, &target.location, &keys, &self.environment)?;
+        // Other keys send no secret, only a signature.
+        if keys.credential.token.is_some() {
+            target.check_profile(&self.environment, &settings.files)?;
+            nested::check_keys(&self.config, target, &self.environment, &keys)?;
         }
 
         let options = lock(&bucket.options).clone();

@@ -5,6 +5,7 @@
 //! with each request. So the outer run also exports a variable, which marks the endpoint as inherited, and identifies
 //! the keys that it has used there.
 use lock_core::Result;
+use lock_net::http::Endpoint;
 use sha2::{Digest, Sha256};
 
 use crate::config::S3Config;
@@ -12,11 +13,20 @@ use crate::credentials::Keys;
 use crate::environment::{Environment, OUTER_PREFIX};
 use crate::error::invalid;
 use crate::location::Location;
+use crate::target::Target;
+
+/// The variables that select an issuer of keys, without changing the description of their origin.
+const SOURCE_VARIABLES: [&str; 4] = [
+    "AWS_CONFIG_FILE",
+    "AWS_SHARED_CREDENTIALS_FILE",
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+];
 
 /// Returns the variable to export, if a nested run should not get the one of this process.
-pub(crate) fn variable(config: &S3Config, location: &Location, keys: &Keys) -> Option<(String, String)> {
+pub(crate) fn variable(config: &S3Config, location: &Location, fingerprint: String) -> Option<(String, String)> {
     let value = if config.endpoint.is_none() {
-        fingerprint(keys)
+        fingerprint
     } else if may_be_inherited(config) {
         return None;
     } else {
@@ -26,13 +36,13 @@ pub(crate) fn variable(config: &S3Config, location: &Location, keys: &Keys) -> O
     Some((variable_name(config, location), value))
 }
 
-/// Checks keys that the environment does not pair with `location`.
-pub(crate) fn check_keys(config: &S3Config, location: &Location, keys: &Keys, environment: &Environment) -> Result<()> {
-    let Some(outer_keys) = environment.get(&variable_name(config, location)) else { return Ok(()) };
-    if !may_be_inherited(config) || keys.credential.token.is_none() || outer_keys == fingerprint(keys) {
+/// Fails if the endpoint is inherited, and neither the environment nor the outer run has paired it with these keys.
+pub(crate) fn check_keys(config: &S3Config, target: &Target, environment: &Environment, keys: &Keys) -> Result<()> {
+    let Some(outer_keys) = environment.get(&variable_name(config, &target.location)) else { return Ok(()) };
+    if !may_be_inherited(config) || target.is_server_of_keys || outer_keys == fingerprint(target, environment, keys) {
         return Ok(());
     }
-    let Location { server, .. } = location;
+    let server = &target.location.server;
     Err(invalid(format!(
         "the enclosing lockctl uses {server}, but this run has temporary keys for another server, from {}; restore the \
          AWS settings of the enclosing run, or set AWS_ENDPOINT_URL_S3={server} to send these keys there",
@@ -50,9 +60,14 @@ fn variable_name(config: &S3Config, location: &Location) -> String {
     format!("{OUTER_PREFIX}{}", checksum(&url))
 }
 
-/// Identifies keys without a secret. An issuer returns another key ID for each request, so its origin takes that place.
-fn fingerprint(keys: &Keys) -> String {
-    checksum(if keys.is_issued { &keys.origin } else { &keys.credential.key_id })
+/// Identifies keys without a secret. An issuer returns another key ID for each request, so its settings take that place.
+pub(crate) fn fingerprint(target: &Target, environment: &Environment, keys: &Keys) -> String {
+    if !keys.is_issued {
+        return checksum(&keys.credential.key_id);
+    }
+    let sources = SOURCE_VARIABLES.map(|name| environment.get(name));
+    let server = target.profile_server.as_ref().map(Endpoint::to_string);
+    checksum(&format!("{} {server:?} {sources:?}", keys.origin))
 }
 
 fn checksum(text: &str) -> String {

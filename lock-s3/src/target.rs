@@ -30,7 +30,7 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Fails if the keys are those of a profile that now names another server. Its new keys are not meant for ours.
+    /// Fails if the keys are those of a profile whose server has changed. Its new session token is not meant for ours.
     pub(crate) fn check_profile(&self, environment: &Environment, files: &Result<SharedFiles>) -> Result<()> {
         if !matches!(self.keys, KeySource::Profile) {
             return Ok(());
@@ -39,7 +39,7 @@ impl Target {
         let server = server_of(&profile, environment).ok().flatten();
         if server != self.profile_server && server.as_ref() != Some(&self.location.server) {
             return Err(invalid(format!(
-                "{} now names another server than {}",
+                "{} has new temporary keys, and no longer names {}",
                 profile.describe(),
                 self.location.server
             )));

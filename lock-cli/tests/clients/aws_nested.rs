@@ -1,7 +1,7 @@
 //! A job that switches to other keys, and then starts a nested lockctl.
 use lock_lab::Port;
 
-use super::aws::Aws;
+use super::aws::{Aws, EXPIRY};
 use super::aws_profiles::home;
 use crate::support::service::assert_failed;
 
@@ -17,12 +17,15 @@ pub(super) async fn a_session_token_goes_only_to_a_server_that_it_was_paired_wit
          [profile amazon]\n{keys}\n[profile second]\n{keys}\nendpoint_url = {own}\n[profile static]\nROOT"
     );
     let exported = aws.container.variables();
+    let issue_other_keys = format!("echo '{}' >'issued keys'", aws.container.json(EXPIRY));
     for (change, is_refused) in [
         ("export AWS_PROFILE=production", true),
         ("export AWS_PROFILE=amazon", true),
         (&format!("unset AWS_PROFILE; {exported}"), true),
         (&format!("unset AWS_PROFILE; export AWS_CONTAINER_CREDENTIALS_FULL_URI={own}/agent"), true),
         ("sed -i s/locks/old/ .aws/config; sed -i s/production/locks/ .aws/config", true),
+        (&format!("{issue_other_keys}; sed -i s,{own},{other}, .aws/config"), true),
+        (&format!("{issue_other_keys}; sed /^endpoint/d .aws/config >other; export AWS_CONFIG_FILE=other"), true),
         ("export AWS_PROFILE=second", false),
         ("export AWS_PROFILE=static", false),
         (&exported, false),

@@ -126,6 +126,7 @@ impl<L: Load> Rotation<L> {
         match attempt.verdict {
             Verdict::Accepted => self.accept(attempt.session, operation),
             Verdict::Unauthenticated => return attempt.result.map_err(|error| self.record_rejection(error)),
+            Verdict::Unknown if attempt.result.is_err() => self.abandon_if_new(&attempt.session),
             Verdict::Denied | Verdict::Unknown => {}
         }
         attempt.result
@@ -179,6 +180,16 @@ impl<L: Load> Rotation<L> {
             }
         }
         refused
+    }
+
+    /// Returns to the last accepted session if `failed` has never worked. Its settings may name a proxy that is down,
+    /// which looks like an outage. The caller retries, since the request may have taken effect.
+    fn abandon_if_new(&self, failed: &Arc<L::Session>) {
+        let accepted = lock(&self.accepted).clone();
+        let is_new = !accepted.iter().any(|session| Arc::ptr_eq(session, failed));
+        if is_new && let Some(last) = accepted.first() {
+            self.set_current(last, FALLBACK_INTERVAL);
+        }
     }
 
     /// Returns the sessions that the server has accepted before, without `refused`.
@@ -251,13 +262,12 @@ impl<L: Load> Rotation<L> {
         Ok(session)
     }
 
-    /// Loads new credentials. If the files have become unusable, renews the proven credentials instead, before they
-    /// expire. After any other error, such as that of a credential program, a renewal would fail in the same way.
+    /// Loads new credentials. If that fails, renews the proven ones before they expire.
     async fn reload_on_schedule(self: Arc<Self>) {
         let Err(error) = self.load_current(None).await else { return };
         self.log.stale_settings(&error);
         let proven = lock(&self.proven).clone();
-        if error.kind() == ErrorKind::InvalidConfig && proven.is_some() {
+        if proven.is_some() {
             let _ = self.load_current(proven.as_deref()).await;
         }
     }

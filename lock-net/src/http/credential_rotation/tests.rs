@@ -14,6 +14,10 @@ enum User {
     Reader,
     Stranger,
     Unknown,
+    /// Its settings name a proxy that is down.
+    Unreachable,
+    /// Its credential program waits for a sign-in, and then fails.
+    SignedOut,
 }
 
 struct Token {
@@ -30,6 +34,10 @@ impl Load for File {
     async fn load(&mut self, earlier: Option<&Token>, _: &SharedTimeouts, _: &Programs) -> Result<(Token, Duration)> {
         let user = earlier.map(|token| token.user).or(*lock(self));
         let user = user.ok_or_else(|| Error::new(ErrorKind::InvalidConfig, "no such file"))?;
+        if user == User::SignedOut {
+            sleep(MIN_INTERVAL / 2).await;
+            return Err(Error::new(ErrorKind::Denied, "the program failed"));
+        }
         Ok((Token { user, issued: Instant::now() }, TOKEN_LIFETIME / 2))
     }
 
@@ -43,6 +51,7 @@ fn rejection() -> Error {
 /// Returns the user of a request that the server has handled.
 fn serve(token: &Token, operation: Operation) -> Result<User> {
     match (token.user, operation) {
+        (User::Unreachable, _) => Err(Error::new(ErrorKind::Unavailable, "connection refused")),
         (User::Unknown, _) => Err(rejection()),
         _ if token.issued.elapsed() > TOKEN_LIFETIME => Err(rejection()),
         (User::Stranger, _) | (User::Reader, Operation::WriteLock) => Err(Error::new(ErrorKind::Denied, "forbidden")),
@@ -88,11 +97,13 @@ async fn the_working_identity_is_kept_and_renewed_until_another_has_written_a_lo
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_is_renewed_before_it_expires_if_its_file_is_missing() {
-    let rotation = changed_to(None).await;
-    for _ in 0..30 {
-        sleep(MIN_INTERVAL).await;
-        assert!(rotation.session().await.unwrap().issued.elapsed() < TOKEN_LIFETIME);
+async fn a_token_is_renewed_before_it_expires_if_no_other_can_be_loaded() {
+    for user in [None, Some(User::SignedOut)] {
+        let rotation = changed_to(user).await;
+        for _ in 0..30 {
+            sleep(MIN_INTERVAL).await;
+            assert!(rotation.session().await.unwrap().issued.elapsed() < TOKEN_LIFETIME, "{user:?}");
+        }
     }
 }
 
@@ -114,9 +125,21 @@ async fn a_request_is_sent_once_if_other_credentials_cannot_help() {
 
     sleep(MIN_INTERVAL).await;
     rotation.reload(None).await.unwrap();
-    assert_eq!(count_requests(denial.clone().with_possible_effect()).await, 1);
-    assert_eq!(count_requests(Error::new(ErrorKind::Unavailable, "no response")).await, 1);
-    assert_eq!(count_requests(denial).await, 2);
+    assert_eq!(count_requests(denial.clone()).await, 2);
+    for error in [denial.with_possible_effect(), Error::new(ErrorKind::Unavailable, "no response")] {
+        sleep(MIN_INTERVAL).await;
+        rotation.reload(None).await.unwrap();
+        assert_eq!(count_requests(error).await, 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_session_that_cannot_reach_the_server_fails_only_one_request() {
+    let rotation = changed_to(Some(User::Unreachable)).await;
+    sleep(MIN_INTERVAL).await;
+    rotation.reload(None).await.unwrap();
+    assert_eq!(send(&rotation, Operation::WriteLock).await.unwrap_err().kind(), ErrorKind::Unavailable);
+    assert_eq!(send(&rotation, Operation::WriteLock).await.unwrap(), User::Writer);
 }
 
 #[tokio::test(start_paused = true)]
