@@ -60,7 +60,7 @@ fn variable_name(config: &S3Config, location: &Location) -> String {
     format!("{OUTER_PREFIX}{}", checksum(&url))
 }
 
-/// Identifies keys without a secret. An issuer returns another key ID for each request, so its settings take that place.
+/// Identifies keys without a secret. An issuer returns another key ID each time, so its settings take that place.
 pub(crate) fn fingerprint(target: &Target, environment: &Environment, keys: &Keys) -> String {
     if !keys.is_issued {
         return checksum(&keys.credential.key_id);

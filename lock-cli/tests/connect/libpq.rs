@@ -69,7 +69,7 @@ pub(crate) async fn the_default_root_certificate_applies_whenever_tls_is_require
     }
 }
 
-/// Shell functions. `sign NAME ISSUER EXTENSIONS [DAYS]` writes X.509 version 1 for no extensions, if OpenSSL still can.
+/// Shell functions. Without extensions, `sign NAME ISSUER EXTENSIONS DAYS` writes X.509 version 1 before OpenSSL 3.2.
 const SIGNING: &str = r#"
     new_key='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
     root() { openssl req -x509 $new_key -keyout $1.key -out $1.crt -subj /CN=root; }

@@ -40,8 +40,8 @@ pub fn tls_settings(settings: &mut Settings<'_>) -> Result<Tls> {
 }
 
 /// Returns the settings after a call of `with_tls(tls)`. A setter must not make the client trust more servers by
-/// accident, so the CA file and the server name of the `earlier` settings still apply, unless `tls` has its own or turns
-/// verification off.
+/// accident, so the CA file and the server name of the `earlier` settings still apply, unless `tls` has its own or
+/// turns verification off.
 pub fn merge_tls(earlier: Option<&Tls>, mut tls: Tls) -> Tls {
     let Some(earlier) = earlier else { return tls };
     if !tls.verifies_server() {
