@@ -167,3 +167,10 @@ async fn each_server_has_to_accept_a_new_user() {
     assert_eq!(first.requests(&[]).await, ["new:2", "check"]);
     assert_eq!(second.requests(&[NO_PERMISSION]).await, ["new:2", "check", "old:1"]);
 }
+
+/// The public types of the backends contain both, and would lose their own unwind safety.
+const _: () = {
+    const fn assert_unwind_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    assert_unwind_safe::<Authenticator>();
+    assert_unwind_safe::<CredentialSet>();
+};

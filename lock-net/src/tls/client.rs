@@ -1,5 +1,6 @@
 //! TLS for a client, with rustls.
 use std::io;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use lock_core::internal::excerpt;
@@ -42,6 +43,11 @@ pub struct TlsLoader {
     last_files: Arc<LastGood<Arc<Certificates>>>,
     last_config: Arc<LastGood<ClientConfig>>,
 }
+
+// The public types of the backends contain a loader, and have to stay unwind safe. The error in `files` is not, but it
+// never changes.
+impl UnwindSafe for TlsLoader {}
+impl RefUnwindSafe for TlsLoader {}
 
 impl TlsLoader {
     /// Returns a loader that always supplies the current contents of the files, or else the last valid ones. If they
