@@ -4,9 +4,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fs, io};
 
+use futures_util::future::try_join_all;
 use lock_config::LockConfig;
 use lock_core::{Credentials, CredentialsProvider, LockClient, LockGuard, Result};
-use lock_lab::Relay;
+use lock_lab::{Relay, USUAL_TTL};
 use lock_matrix::{Access, Certificate, Deployment, Kind, Options, PASSWORD};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
@@ -134,6 +135,19 @@ pub(crate) async fn a_user_without_permission_is_not_adopted(kind: Kind) {
     reconnect(&service).await;
     stranger.finish().await;
     reader.finish().await;
+}
+
+/// With a round trip of 70 ms, and the default TTL and timeouts.
+pub(crate) async fn distant_holders_survive_a_switch_to_a_reader(kind: Kind) {
+    let options = Options { has_password: true, round_trip: Some(Duration::from_millis(70)), ..Options::default() };
+    let service = Deployment::start_with(kind, options).await.unwrap();
+    let (config, switch) = with_provider(&url_without_login(&service));
+    let locks = config.connect().await.unwrap();
+    let guards = try_join_all((0..100).map(|number| locks.lock(format!("n{number}")).acquire())).await.unwrap();
+    switch(&service.add_users().await.reader);
+    reconnect(&service).await;
+    sleep(USUAL_TTL).await;
+    try_join_all(guards.into_iter().map(LockGuard::finish)).await.unwrap();
 }
 
 pub(crate) async fn a_user_with_permission_is_adopted(kind: Kind) {

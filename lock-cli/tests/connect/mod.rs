@@ -84,6 +84,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_servers(dns::a_holder_follows_a_change_of_address).in_ci(&[Redis, Etcd]);
     tests.on_servers(dns::a_lost_query_is_repeated).in_ci(&[Redis, Etcd]);
     tests.on_servers(dns::a_slow_lookup_fits_the_default_timeouts).in_ci(&[Redis, Etcd]);
+    tests.on_servers(identity::distant_holders_survive_a_switch_to_a_reader);
     tests.on_servers(identity::a_password_file_may_be_deleted_or_emptied).in_ci(&[Redis]);
     tests.on_servers(identity::a_user_without_permission_is_not_adopted).and_cluster().in_ci(&[Redis, Etcd, Postgres]);
     tests
