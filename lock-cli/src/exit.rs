@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use lock_core::internal::visible;
 use lock_core::{Error, ErrorKind};
 
 /// The section of the man pages that lists the exit statuses.
@@ -147,11 +148,12 @@ pub(crate) fn log_step(message: impl FnOnce() -> String) {
     }
 }
 
-/// Prints a message on standard error, unless messages are turned off. Ignores errors, since the stream may be closed.
+/// Prints a message as one line on standard error, unless messages are turned off. Ignores errors, since the stream may
+/// be closed.
 pub(crate) fn log_message(message: impl fmt::Display) {
     if !is_quiet() {
         // Use a single write, so that the line is not interleaved with the output of other processes on this stream.
-        let _ = io::stderr().write_all(format!("lockctl: {message}\n").as_bytes());
+        let _ = io::stderr().write_all(format!("lockctl: {}\n", visible(&message.to_string())).as_bytes());
     }
 }
 

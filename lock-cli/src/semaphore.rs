@@ -3,7 +3,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use lock_core::internal::quoted;
+use lock_core::internal::{quoted, shell_word};
 use lock_core::{ErrorKind, Holder, LockClient, Result, Semaphore};
 use tokio::time::timeout;
 
@@ -78,9 +78,9 @@ pub(crate) async fn mention_permits(service: &Service, locks: &LockClient, name:
         && let Some(first) = permits.first()
     {
         log_message(format_args!(
-            "{} is a semaphore with held permits; {verb} one of them, such as {:?}",
+            "{} is a semaphore with held permits; {verb} one of them, such as {}",
             quoted(name),
-            first.name
+            shell_word(first.name.as_str())
         ));
     }
 }

@@ -6,7 +6,10 @@ use std::time::Duration;
 use std::{fmt, io, iter};
 
 use crate::LossReason;
-use crate::base::with_causes;
+use crate::base::{is_invisible, one_line, truncate, with_causes};
+
+/// The maximum length of a message, which may include a response of any size.
+const MAX_MESSAGE_CHARS: usize = 16_384;
 
 /// A result with this crate's [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -99,11 +102,14 @@ impl ErrorKind {
 
 impl Error {
     /// Creates an error. The message should be one line that says what is wrong, with which value, and what to do.
-    /// Control characters are replaced with spaces.
+    /// Control characters are replaced with spaces, other invisible ones are escaped, and a message is truncated after
+    /// 16,384 characters.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        let message = message.into();
-        // Each error is one line, so that text from a service's response cannot split a log entry.
-        let message = if message.contains(char::is_control) { message.replace(char::is_control, " ") } else { message };
+        let mut message = message.into();
+        // Text from a service's response must not split a log entry, or reorder the text on a terminal.
+        if message.len() > MAX_MESSAGE_CHARS || message.contains(is_invisible) {
+            message = one_line(&truncate(&message, MAX_MESSAGE_CHARS));
+        }
         let without_effect = kind.is_rejection();
         Self(Box::new(Details {
             kind,
@@ -242,14 +248,14 @@ impl Error {
     /// Prefixes the message with `context` and a colon.
     #[must_use]
     pub fn in_context(mut self, context: impl fmt::Display) -> Self {
-        self.0.message = format!("{context}: {}", self.0.message);
+        self.0.message = format!("{}: {}", one_line(&context.to_string()), self.0.message);
         self
     }
 
     /// Appends `separator` and `text` to the message.
     #[must_use]
     pub(crate) fn followed_by(mut self, separator: &str, text: &str) -> Self {
-        self.0.message = format!("{}{separator}{text}", self.0.message);
+        self.0.message = format!("{}{separator}{}", self.0.message, one_line(text));
         self
     }
 

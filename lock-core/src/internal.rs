@@ -7,7 +7,8 @@ pub use crate::backend::{
 };
 pub use crate::base::{
     Backoff, DurationError, Lazy, MASK, OnceBox, PerProcess, URL_LIMIT, display_fn, excerpt, is_invisible,
-    is_plain_role, jitter, lock, parse_duration, pop_front_if, printable, quoted, show_path, truncate, with_causes,
+    is_plain_role, jitter, lock, parse_duration, pop_front_if, printable, quoted, shell_word, show_path, truncate,
+    visible, with_causes,
 };
 pub use crate::client::block_on;
 pub use crate::lifecycle::schedule::{

@@ -4,6 +4,7 @@ use std::error::Error as _;
 use std::io;
 use std::path::Path;
 
+use lock_core::internal::shell_word;
 use lock_core::internal::{URL_LIMIT, truncate};
 use lock_core::{Error, ErrorKind};
 use nix::errno::Errno;
@@ -61,8 +62,8 @@ pub(crate) fn with_permission_advice(config: &FileConfig, error: Error) -> Error
 }
 
 /// Quotes a path for a shell, since an operator may run the suggested command as root.
-fn quoted(path: &Path) -> String {
-    format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
+pub(crate) fn quoted(path: &Path) -> String {
+    shell_word(&path.to_string_lossy())
 }
 
 /// Returns the remedy for a directory with the wrong permissions. The remedy suggests changing them only if the

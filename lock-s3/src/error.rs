@@ -4,7 +4,7 @@ use std::iter;
 
 use hyper::body::Bytes;
 use hyper::{HeaderMap, Method, Request, Response};
-use lock_core::internal::truncate;
+use lock_core::internal::{shell_word, truncate};
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::http::{Unauthenticated, retry_after};
 
@@ -132,7 +132,7 @@ impl Failure<'_> {
         } else if status != 307
             && let Some(region) = self.redirect_region()
         {
-            self.describe(InvalidConfig, &format!("wrong region; set region={region}"))
+            self.describe(InvalidConfig, &format!("wrong region; set region={}", shell_word(region)))
         } else if status == 429 || code.contains("SlowDown") || code.contains("Throttl") {
             self.describe(Unavailable, "the server is throttling requests")
         } else if code == "TemporaryRedirect" {

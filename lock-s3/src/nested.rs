@@ -5,6 +5,7 @@
 //! with each request. So the outer run also exports a variable, which marks the endpoint as inherited, and identifies
 //! the keys that it has used there.
 use lock_core::Result;
+use lock_core::internal::shell_word;
 use lock_net::http::Endpoint;
 use sha2::{Digest, Sha256};
 
@@ -45,8 +46,9 @@ pub(crate) fn check_keys(config: &S3Config, target: &Target, environment: &Envir
     let server = &target.location.server;
     Err(invalid(format!(
         "the enclosing lockctl uses {server}, but this run has temporary keys for another server, from {}; restore the \
-         AWS settings of the enclosing run, or set AWS_ENDPOINT_URL_S3={server} to send these keys there",
-        keys.origin
+         AWS settings of the enclosing run, or set AWS_ENDPOINT_URL_S3={} to send these keys there",
+        keys.origin,
+        shell_word(&server.to_string())
     )))
 }
 

@@ -1,6 +1,6 @@
 //! `lockctl doctor`.
 use lock_config::Schemes;
-use lock_core::internal::printable;
+use lock_core::internal::visible;
 use lock_core::unstable::check_watermarks;
 use lock_core::{Error, ErrorKind, Finding, Level, LockClient};
 use serde_json::{Value, json};
@@ -97,14 +97,14 @@ fn to_json(service: &str, findings: &[Finding]) -> Value {
 
 /// Returns a line for each finding, followed by lines for its impact and its fix.
 fn to_text(service: &str, findings: &[Finding]) -> String {
-    let mut text = format!("{service}\n\n");
+    let mut text = format!("{}\n\n", visible(service));
     for finding in findings {
         // The text output calls this check "permissions". The JSON output keeps "rights", since that name is released.
         let check = if finding.check == "rights" { "permissions" } else { finding.check };
-        text += &format!("{:8} {check:14} {}\n", finding.level, printable(&finding.found));
+        text += &format!("{:8} {check:14} {}\n", finding.level, visible(&finding.found));
         for (title, more) in [("impact", consequence(finding)), ("fix", remedy(finding))] {
             if !more.is_empty() {
-                text += &format!("{:23} {title}: {}\n", "", printable(more));
+                text += &format!("{:23} {title}: {}\n", "", visible(more));
             }
         }
     }

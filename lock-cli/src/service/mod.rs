@@ -4,7 +4,7 @@ mod selection;
 use std::time::Duration;
 
 use lock_config::{LockConfig, SchemeProperties, Schemes, unstable};
-use lock_core::internal::printable;
+use lock_core::internal::visible;
 use lock_core::unstable::migration::Migration;
 use lock_core::unstable::{resolved_options, with_stop_margin};
 use lock_core::{Capabilities, Error, Finding, LockClient, LockClientBuilder, LockName, LockUrl, Scope};
@@ -194,7 +194,7 @@ impl Service {
 
 /// Returns a preflight warning and its remedy in one line.
 pub(crate) fn describe_finding(finding: &Finding) -> String {
-    format!("{}; {}", printable(&finding.found), printable(&finding.remedy))
+    visible(&format!("{}; {}", finding.found, finding.remedy))
 }
 
 /// The methods for `lockctl conformance`.

@@ -1,6 +1,6 @@
 //! Removes a secret from an error message, in case the server has echoed the secret in its response.
 use crate::Error;
-use crate::base::MASK;
+use crate::base::{MASK, one_line};
 
 /// A server might truncate the secret that it echoes. So text that matches at least this many bytes at the start of the
 /// secret also counts as an echo.
@@ -9,9 +9,9 @@ const SIGNIFICANT_PREFIX: usize = 8;
 /// Masks `secret` in the error of a request that carried it. If anything is masked, the error's source is dropped too,
 /// since the source might also contain the secret.
 pub fn scrub(error: Error, secret: &str) -> Error {
-    // `Error::new` has replaced control characters in the message with spaces. Do the same to the secret, so that it
-    // still matches.
-    let secret = secret.replace(char::is_control, " ");
+    // `Error::new` has replaced the invisible characters in the message. Do the same to the secret, so that it still
+    // matches.
+    let secret = one_line(secret);
     let secret = secret.trim();
     if secret.is_empty() {
         return error;
@@ -61,6 +61,7 @@ mod tests {
             ("hunter2", "args: 'hunter2' hunter2", "args: '***' ***"),
             ("correct horse battery", "args: 'correct horse ba'", "args: '***'"),
             ("two\nlines", "args: two\nlines", "args: ***"),
+            ("a\u{202e}b\u{a0}c", "args: a\u{202e}b\u{a0}c", "args: ***"),
             ("pässwörtchen", "xpässwörtchenx", "x***x"),
             ("e", "connection refused", "connection refused"),
             ("", "connection refused", "connection refused"),

@@ -26,4 +26,5 @@ pub(crate) use self::process::Process;
 pub use self::redact::{MASK, URL_LIMIT, excerpt, is_plain_role, show_path};
 pub(crate) use self::runtime::is_runtime_shutting_down;
 pub use self::statics::{Lazy, OnceBox, PerProcess};
-pub use self::text::{is_invisible, printable, quoted, truncate};
+pub(crate) use self::text::one_line;
+pub use self::text::{is_invisible, printable, quoted, shell_word, truncate, visible};

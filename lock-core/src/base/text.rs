@@ -16,11 +16,43 @@ pub fn is_invisible(c: char) -> bool {
 
 /// Escapes invisible characters and backslashes.
 pub fn printable(text: &str) -> String {
+    visible(&text.replace('\\', r"\\"))
+}
+
+/// Escapes invisible characters only. It suits a whole message, whose parts may already be escaped or quoted.
+pub fn visible(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
-        if c == '\\' || is_invisible(c) { escaped.extend(c.escape_default()) } else { escaped.push(c) }
+        if is_invisible(c) { escaped.extend(c.escape_default()) } else { escaped.push(c) }
     }
     escaped
+}
+
+/// Replaces control characters with spaces, and escapes the other invisible characters.
+pub(crate) fn one_line(text: &str) -> String {
+    visible(&text.replace(char::is_control, " "))
+}
+
+/// Formats `text` as one word of a suggested command, which a POSIX shell passes on unchanged.
+pub fn shell_word(text: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-+.,:/@%".contains(c);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.to_owned();
+    }
+    if !text.contains(is_invisible) {
+        return format!("'{}'", text.replace('\'', r"'\''"));
+    }
+    // Only this form has escapes. A quote is escaped in octal too, so that a shell without this form still finds the
+    // end of the word.
+    let mut word = "$'".to_owned();
+    for c in text.chars() {
+        if is_invisible(c) || c == '\'' || c == '\\' {
+            word.extend(c.encode_utf8(&mut [0; 4]).bytes().map(|byte| format!("\\{byte:03o}")));
+        } else {
+            word.push(c);
+        }
+    }
+    word + "'"
 }
 
 /// Formats `text` like `Debug`, but keeps the combining marks that scripts such as Devanagari and Thai need.
@@ -48,5 +80,25 @@ mod tests {
         }
         assert_eq!(printable("\u{1b}\u{9b}\u{a0}\u{202e}\u{3164}\n\\"), r"\u{1b}\u{9b}\u{a0}\u{202e}\u{3164}\n\\");
         assert_eq!(quoted(r#"a"\"#), r#""a\"\\""#);
+    }
+
+    #[test]
+    fn a_message_is_escaped_only_once() {
+        let message = one_line("a\\b\n\u{2028}\u{202e}");
+        assert_eq!(message, r"a\b \u{2028}\u{202e}");
+        assert_eq!([one_line(&message), visible(&message)], [message.clone(), message]);
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn a_shell_passes_a_word_on_unchanged() {
+        assert_eq!(shell_word("job-1/permit/0"), "job-1/permit/0");
+        for text in ["", "a b", "$(echo X)", "`echo X`", "it's", r#"\"!"#, "~", "*", "é", "'\u{202e}1$(echo X)\\\n"] {
+            let word = shell_word(text);
+            assert_eq!(visible(&word), word);
+            let script = format!("printf '<%s>' {word}");
+            let output = std::process::Command::new("bash").args(["-c", &script]).output().unwrap();
+            assert_eq!(String::from_utf8(output.stdout).unwrap(), format!("<{text}>"));
+        }
     }
 }

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 
 use super::pair::Side;
 use super::record::{Id, Phase, Record};
+use crate::base::shell_word;
 use crate::{Error, ErrorKind, Finding, LockClient, LockName, Result};
 
 /// The timeout for reading the records. That can take long on Redis, where listing them scans the whole database.
@@ -115,7 +116,7 @@ impl History {
                 "to undo that migration, keep its configuration and run `lockctl migrate switch --back`; if no client \
                  has that configuration any more, run `lockctl migrate discard {} --url URL` with the URL in \
                  migrate_to",
-                id.name
+                shell_word(id.name.as_str())
             )
         };
         Some(Finding::warning(

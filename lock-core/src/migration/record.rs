@@ -3,6 +3,7 @@ use std::fmt;
 
 use super::offset::MARGIN;
 use super::pair::{Pair, Side};
+use crate::base::shell_word;
 use crate::{Error, ErrorKind, FencingToken, Holder, LockName, Result};
 
 /// The prefix of the names of all records.
@@ -73,7 +74,7 @@ impl Id {
 
     /// Returns the advice that follows "run" in a message.
     pub(super) fn discard_command(&self) -> String {
-        format!("`lockctl migrate discard {}` with this configuration", self.name)
+        format!("`lockctl migrate discard {}` with this configuration", shell_word(self.name.as_str()))
     }
 
     /// Returns the label that a claim stores: `label`, prefixed with a marker. The marker shows that the client takes

@@ -15,7 +15,7 @@ use nix::unistd::{Uid, UnlinkatFlags, geteuid, unlinkat};
 use rustix::fs::{RenameFlags, renameat_with};
 
 use crate::config::{FileConfig, SHARED_MODE_BITS, WRITABLE_BY_OTHERS};
-use crate::error::{directory_advice, io_error};
+use crate::error::{directory_advice, io_error, quoted};
 use crate::platform::{FileSystem, LISTS_ATOMICALLY, file_system, sync_directory};
 use crate::storage::directory_name::DirectoryKind;
 
@@ -53,7 +53,7 @@ impl<'a> Root<'a> {
             let message = format!(
                 "the shared directory {0} does not exist; create it with write access for its users, for example for \
                  all users: install -d -m 1777 {0}",
-                path.display()
+                quoted(path)
             );
             return Err(Error::new(ErrorKind::InvalidConfig, message));
         }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::internal::{Depth, Lazy};
+use lock_core::internal::{Depth, Lazy, quoted};
 use lock_core::{ErrorKind, Finding, Level, Result};
 
 use super::settings::{FAILOVER_RISK, RESTART_RISK};
@@ -85,7 +85,10 @@ fn different_delays(connection: &Connection, delay: Duration, values: &str) -> O
         CHECK,
         format!("other clients have used a lock_delay of {}, and this one has {delay:?}", others.join(" and ")),
         "a client with a shorter delay can acquire a lock that the server has lost, while the holder is still working",
-        format!("give all clients the same lock_delay, and then delete the key \"{}\"", connection.keys.delay_values()),
+        format!(
+            "give all clients the same lock_delay, and then delete the key {}",
+            quoted(&connection.keys.delay_values().to_string())
+        ),
     ))
 }
 
@@ -101,7 +104,7 @@ async fn delay_of_others(connection: &Arc<Connection>) -> Option<Finding> {
         CHECK,
         "other clients have used lock_delay on these locks, and this one does not",
         "it can acquire a lock that the server has lost, while the holder is still working",
-        format!("add the same lock_delay; if no client has it any more, delete the key \"{key}\""),
+        format!("add the same lock_delay; if no client has it any more, delete the key {}", quoted(&key)),
     ))
 }
 

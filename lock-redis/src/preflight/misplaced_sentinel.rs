@@ -2,12 +2,15 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use lock_core::internal::{URL_LIMIT, truncate};
+use lock_core::internal::{URL_LIMIT, shell_word, truncate};
 use lock_core::{Address, Error, ErrorKind, Finding, Password};
 
 use crate::config::{Endpoint, RedisConfig, Role};
 use crate::connection::dial::Dialer;
 use crate::connection::{Connection, reconnect, role};
+
+/// How many of a sentinel's services the remedy names.
+const NAMED_SERVICES: usize = 20;
 
 /// Returns a refusal if `server` leads to a sentinel.
 pub(super) async fn check(server: &Dialer) -> Option<Finding> {
@@ -27,12 +30,17 @@ pub(super) async fn check(server: &Dialer) -> Option<Finding> {
         [service] => url(config, &peers(&connection, service).await, service),
         _ => url(config, &[], "SERVICE"),
     };
-    let mut remedy = format!("use {suggested_url} and keep the other options");
+    // Truncate before quoting, so that no quote is left open.
+    let word = |text: &str| shell_word(&truncate(text, URL_LIMIT));
+    let mut remedy = format!("use {} and keep the other options", word(&suggested_url));
     if services.len() > 1 {
-        remedy += &format!("; SERVICE is one of {}", services.join(", "));
+        remedy += &format!(
+            "; SERVICE is one of {}",
+            Vec::from_iter(services.iter().take(NAMED_SERVICES).map(|service| word(service))).join(", ")
+        );
     }
     let error = Error::new(ErrorKind::Unsupported, "the server is a sentinel, which stores no locks");
-    Some(Finding::refused("role", error, truncate(&remedy, URL_LIMIT)))
+    Some(Finding::refused("role", error, remedy))
 }
 
 /// Returns the other sentinels that monitor `service`.

@@ -14,7 +14,7 @@ use lock_config::unstable::urls_mut;
 use lock_conformance::unstable::{with_skip_reason, with_stable_name};
 use lock_conformance::{Need, Service as Tested, Suite};
 use lock_core::Backend;
-use lock_core::internal::printable;
+use lock_core::internal::visible;
 use tokio::runtime::Runtime;
 
 use self::faults::RelayedService;
@@ -123,7 +123,7 @@ pub(crate) fn conformance(args: &ConformanceArgs, schemes: &Schemes, runtime: &R
     if status == ExitCode::from(CASE_FAILED) {
         // A setting or a missing permission often explains the failures, and only doctor can name it.
         let report = runtime.block_on(doctor::report(&service, schemes));
-        let report = report.unwrap_or_else(|failure| format!("{}\n", printable(&failure.message)));
+        let report = report.unwrap_or_else(|failure| format!("{}\n", visible(&failure.message)));
         // Standard output may be in a format that a program parses.
         let _ = write!(io::stderr(), "\nThe findings of `lockctl doctor` for {report}");
     }
