@@ -7,8 +7,8 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-/// The maximum number of bytes to read from the file. The metrics of one lock need far fewer.
-const SIZE_LIMIT: u64 = 1 << 20;
+/// The size limit of the file, in MiB. It has room for the few thousand locks that one run can hold.
+const MAX_MIB: usize = 64;
 
 pub(super) struct MetricsFile {
     path: PathBuf,
@@ -54,7 +54,10 @@ impl MetricsFile {
             Err(error) => return Err(error),
         }
         let mut bytes = Vec::new();
-        File::open(&self.path)?.take(SIZE_LIMIT).read_to_end(&mut bytes)?;
+        File::open(&self.path)?.take((MAX_MIB << 20) as u64 + 1).read_to_end(&mut bytes)?;
+        if bytes.len() > MAX_MIB << 20 {
+            return Err(io::Error::other(format!("file too large: the limit is {MAX_MIB} MiB; use a dedicated file")));
+        }
         let is_own = |line: &str| {
             ["lock_", "# HELP lock_", "# TYPE lock_"].iter().any(|start| line.starts_with(start)) || line.is_empty()
         };

@@ -1,5 +1,6 @@
 //! `lockctl run --metrics-file`: records the client's metrics, and writes them periodically.
 mod connecting;
+mod escaping;
 mod file;
 
 use std::path::Path;
@@ -13,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 pub(crate) use self::connecting::Connecting;
+use self::escaping::Escaping;
 use self::file::MetricsFile;
 use crate::exit::{Failure, log_message};
 
@@ -43,6 +45,7 @@ pub(crate) async fn record<T>(path: &Path, work: impl Future<Output = Result<T, 
     let spawned = thread::Builder::new().name("metrics-file".to_owned()).spawn(writer);
     spawned.map_err(|error| Failure::system("cannot start the thread for --metrics-file", &error))?;
     // A thread-local recorder is enough, since the runtime has only this thread.
+    let recorder = Escaping(recorder);
     let _recording = metrics::set_default_local_recorder(&recorder);
     let result = work.await;
     drop(stop);
