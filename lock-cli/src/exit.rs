@@ -50,7 +50,7 @@ impl Status {
     /// The URL or a setting is invalid.
     pub(crate) const CONFIG: Self = Self(78);
     /// The command cannot be executed. Shells use the same status.
-    const NOT_EXECUTABLE: Self = Self(126);
+    pub(crate) const NOT_EXECUTABLE: Self = Self(126);
     /// There is no such command. Shells use the same status.
     const NOT_FOUND: Self = Self(127);
 

@@ -49,7 +49,8 @@ impl Resolutions {
     }
 
     /// Rewrites the configured `url` into the URL to export, and records the options that only a nested lockctl gets.
-    fn export(&mut self, url: &mut String, resolved: ResolvedOptions) {
+    /// Returns whether an enclosing run has resolved the same URL differently.
+    fn export(&mut self, url: &mut String, resolved: ResolvedOptions) -> bool {
         let configured = url_key(url);
         for (name, value) in &resolved.for_any_client {
             set_option(url, name, value);
@@ -61,12 +62,28 @@ impl Resolutions {
             self.options.entry(exported.clone()).or_default().insert(name.to_owned(), value);
         }
         if resolved.for_any_client.is_empty() {
-            return;
+            return false;
         }
-        // An enclosing run may have resolved the same configured URL differently. That is only a warning, since a
-        // command may change its environment on purpose, in order to use a second set of locks.
         let outer = self.exported.insert(configured, exported.clone());
-        if outer.is_some_and(|outer| outer != exported) {
+        outer.is_some_and(|outer| outer != exported)
+    }
+}
+
+/// The variables to set for the command, with `None` for those to remove.
+pub(crate) type Variables = Vec<(String, Option<String>)>;
+
+/// A configuration as the command receives it.
+pub(crate) struct Exported {
+    pub(crate) variables: Variables,
+    /// Whether an enclosing run has resolved the same configured URL differently.
+    is_ambiguous: bool,
+}
+
+impl Exported {
+    /// This is only a warning, since a command may change its environment on purpose, in order to use a second set of
+    /// locks.
+    pub(crate) fn warn_if_ambiguous(&self) {
+        if self.is_ambiguous {
             warn(&format!(
                 "this run has the URL of an enclosing one, but another directory or environment, so it may use other \
                  locks; for the same ones, use the inherited {URL} or {CONFIG}"
@@ -75,8 +92,7 @@ impl Resolutions {
     }
 }
 
-/// Returns the variables to set for the command, with `None` for those to remove.
-pub(crate) fn variables(mut config: Value, resolved: Vec<ResolvedOptions>) -> Vec<(String, Option<String>)> {
+pub(crate) fn export(mut config: Value, resolved: Vec<ResolvedOptions>) -> Exported {
     if let Some(file) = config["password_file"].as_str().and_then(absolute) {
         config["password_file"] = file.into();
     }
@@ -84,7 +100,8 @@ pub(crate) fn variables(mut config: Value, resolved: Vec<ResolvedOptions>) -> Ve
     let mut variables = Vec::from_iter(for_backends.map(|(name, value)| (name, Some(value))));
     let mut resolutions = Resolutions::inherited();
     let mut resolved = resolved.into_iter();
-    for_each_url(&mut config, |url| resolutions.export(url, resolved.next().unwrap_or_default()));
+    let mut is_ambiguous = false;
+    for_each_url(&mut config, |url| is_ambiguous |= resolutions.export(url, resolved.next().unwrap_or_default()));
     let url = match &config {
         Value::Object(table) if table.len() == 1 => config["url"].as_str(),
         other => other.as_str(),
@@ -98,7 +115,7 @@ pub(crate) fn variables(mut config: Value, resolved: Vec<ResolvedOptions>) -> Ve
         (FINGERPRINT.to_owned(), Some(fingerprint(&config))),
         (OPTIONS.to_owned(), options),
     ]);
-    variables
+    Exported { variables, is_ambiguous }
 }
 
 /// Returns whether an outer lockctl has exported this table as [`CONFIG`].

@@ -26,8 +26,9 @@ use crate::open_files;
 use crate::platform;
 use crate::run::acquire::{Acquired, acquire};
 use crate::run::args::RunArgs;
+use crate::run::command::environment::Grants;
 use crate::run::command::supervise::supervise;
-use crate::run::command::{environment, lock_lost};
+use crate::run::command::{exec_limits, lock_lost};
 use crate::run::connect::connect;
 use crate::run::target::Target;
 use crate::run::terminal::Terminal;
@@ -153,6 +154,8 @@ async fn acquire_and_run(
     steps: &mut Steps,
 ) -> Result<Status, Failure> {
     let RunContext { args, service, locks, target } = context;
+    let longest = [Grants::longest(args).variables(args, target), service.export(locks).variables].concat();
+    exec_limits::check(&args.command(), longest)?;
     let held = match acquire(args, target, signals).await? {
         Acquired::Held(held) => held,
         Acquired::Skipped => {
@@ -162,7 +165,10 @@ async fn acquire_and_run(
         Acquired::Interrupted(signal) => return Ok(Status::of_signal(signal.as_raw())),
     };
     steps.acquired(&held);
-    let variables = environment::variables(args, &held, target, service, locks);
+    // The service is exported again, since its credentials may have changed during the wait.
+    let exported = service.export(locks);
+    exported.warn_if_ambiguous();
+    let variables = [Grants::of(args, &held).variables(args, target), exported.variables].concat();
     let job =
         Job { command: args.command(), variables, linger: args.linger, open_files: open_files::inherited_limit() };
     let outcome = supervise(watchdog, &job, &held, signals, terminal).await;

@@ -186,9 +186,9 @@ impl Service {
         }
     }
 
-    /// Returns the environment variables for the command under a lock. `None` means that a variable must be removed.
-    pub(crate) fn variables(&self, locks: &LockClient) -> Vec<(String, Option<String>)> {
-        nested::variables(self.source.clone(), resolved_options(locks))
+    /// Describes the service to the command under a lock.
+    pub(crate) fn export(&self, locks: &LockClient) -> nested::Exported {
+        nested::export(self.source.clone(), resolved_options(locks))
     }
 }
 

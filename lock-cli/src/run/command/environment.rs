@@ -1,64 +1,74 @@
 //! The environment variables that the command receives, such as `LOCK_NAME` and `LOCK_TOKEN`.
+use std::collections::{HashMap, HashSet};
 use std::env;
 
-use lock_core::LockClient;
+use lock_core::{FencingToken, LockGuard, Mode, OwnerId};
 
-use crate::nested::OWNER;
+use crate::nested::{OWNER, Variables};
 use crate::run::args::RunArgs;
 use crate::run::held_locks::Held;
 use crate::run::target::Target;
-use crate::service::Service;
 
 /// The owners of the other locks that a command runs under, separated by spaces.
 const OUTER_OWNERS: &str = "LOCK_OUTER_OWNERS";
 
-/// Returns the variables to set for the command, with `None` for those to remove.
-pub(crate) fn variables(
-    args: &RunArgs,
-    held: &Held,
-    target: &Target,
-    service: &Service,
-    locks: &LockClient,
-) -> Vec<(String, Option<String>)> {
-    let mut variables = lock_variables(args, held);
-    if let Some(run) = target.periodic_run() {
-        variables.push(("LOCK_PERIOD", Some(run.start().to_string())));
-    }
-    let of_locks = variables.into_iter().map(|(name, value)| (name.to_owned(), value));
-    of_locks.chain(service.variables(locks)).collect()
+/// What the command learns about the grants of its locks.
+pub(crate) struct Grants {
+    /// The owner and the fencing token for each name on the command line, in that order.
+    by_name: Vec<(OwnerId, FencingToken)>,
+    mode: Mode,
+    slot: Option<usize>,
 }
 
-/// Returns the variables that describe the held locks.
-fn lock_variables(args: &RunArgs, held: &Held) -> Vec<(&'static str, Option<String>)> {
-    // A permit's guard is named after its slot, so the search by name fails for a semaphore. It then falls back to the
-    // first guard, which is the only one.
-    let guard_of =
-        |name: &str| held.guards().iter().find(|guard| guard.name().as_str() == name).unwrap_or(held.first());
-    let main = guard_of(&args.name);
+impl Grants {
+    pub(crate) fn of(args: &RunArgs, held: &Held) -> Self {
+        let guards =
+            HashMap::<&str, &LockGuard>::from_iter(held.guards().iter().map(|guard| (guard.name().as_str(), guard)));
+        // A permit's guard is named after its slot, so the search by name fails for a semaphore. It then falls back to
+        // the first guard, which is the only one.
+        let guard_of = |name: &str| guards.get(name).copied().unwrap_or(held.first());
+        let by_name = args.names().map(guard_of).map(|guard| (guard.owner(), guard.token())).collect();
+        Self { by_name, mode: guard_of(&args.name).mode(), slot: held.slot() }
+    }
 
-    let mut other_owners = Vec::from_iter(enclosing_owners());
-    for guard in held.guards() {
-        if guard.owner() != main.owner() {
-            other_owners.push(guard.owner().to_string());
+    /// Returns grants whose variables are at least as long as those of any real grants.
+    pub(crate) fn longest(args: &RunArgs) -> Self {
+        let mut owners = HashMap::new();
+        let grant = |name| (*owners.entry(name).or_insert_with(OwnerId::random), FencingToken::MAX);
+        Self { by_name: args.names().map(grant).collect(), mode: Mode::Exclusive, slot: args.permits }
+    }
+
+    /// Returns the variables that describe the held locks.
+    pub(crate) fn variables(&self, args: &RunArgs, target: &Target) -> Variables {
+        let (owner, token) = self.by_name[0];
+        let mut listed = HashSet::from([owner]);
+        let mut other_owners = Vec::from_iter(enclosing_owners());
+        for (other, _) in &self.by_name {
+            if listed.insert(*other) {
+                other_owners.push(other.to_string());
+            }
         }
-    }
-    let other_owners = if other_owners.is_empty() { None } else { Some(other_owners.join(" ")) };
+        let other_owners = if other_owners.is_empty() { None } else { Some(other_owners.join(" ")) };
 
-    let mut variables = vec![
-        ("LOCK_NAME", Some(args.name.clone())),
-        (OWNER, Some(main.owner().to_string())),
-        ("LOCK_TOKEN", Some(main.token().to_string())),
-        ("LOCK_MODE", Some(main.mode().to_string())),
-        (OUTER_OWNERS, other_owners),
-    ];
-    if let Some(slot) = held.slot() {
-        variables.push(("LOCK_SLOT", Some(slot.to_string())));
+        let mut variables = vec![
+            ("LOCK_NAME", Some(args.name.clone())),
+            (OWNER, Some(owner.to_string())),
+            ("LOCK_TOKEN", Some(token.to_string())),
+            ("LOCK_MODE", Some(self.mode.to_string())),
+            (OUTER_OWNERS, other_owners),
+        ];
+        if let Some(slot) = self.slot {
+            variables.push(("LOCK_SLOT", Some(slot.to_string())));
+        }
+        if !args.also.is_empty() {
+            let tokens = Vec::from_iter(self.by_name.iter().map(|(_, token)| token.to_string()));
+            variables.push(("LOCK_TOKENS", Some(tokens.join(" "))));
+        }
+        if let Some(run) = target.periodic_run() {
+            variables.push(("LOCK_PERIOD", Some(run.start().to_string())));
+        }
+        variables.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
     }
-    if !args.also.is_empty() {
-        let tokens = Vec::from_iter(args.names().map(|name| guard_of(name).token().to_string()));
-        variables.push(("LOCK_TOKENS", Some(tokens.join(" "))));
-    }
-    variables
 }
 
 /// Returns the owners of the locks that this process runs under, separated by spaces.

@@ -1,6 +1,7 @@
 //! The command of `lockctl run`. This file turns its outcome into lockctl's exit status.
 
 pub(super) mod environment;
+pub(super) mod exec_limits;
 mod job_control;
 pub(super) mod supervise;
 
