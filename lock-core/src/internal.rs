@@ -3,7 +3,7 @@
 //! This module only re-exports. The code of lock-core imports each item from the module that defines it.
 
 pub use crate::backend::{
-    AttemptHandle, CallScope, Depth, SharedAttempt, names_after, parse_watermark, scrub, wait_for_permit,
+    AttemptHandle, CallScope, Depth, ListingLimits, SharedAttempt, names_after, parse_watermark, scrub, wait_for_permit,
 };
 pub use crate::base::{
     Backoff, DurationError, Lazy, MASK, OnceBox, PerProcess, URL_LIMIT, display_fn, excerpt, is_invisible,

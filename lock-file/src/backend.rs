@@ -1,16 +1,19 @@
 use std::future::pending;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use lock_core::internal::names_after;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, ExpiryClock, Extension, Fencing, FencingToken, Finding, Holder, LockName,
-    Order, Page, Release, Restart, Result, Scope, TtlChange, Watching, async_trait,
+    Order, Page, Release, Restart, Result, Scope, TtlChange, Watching, async_trait, report_progress,
 };
+use tokio::task::yield_now;
 
 use crate::blocking_calls::Locks;
 use crate::call_order::{self, CallPermit};
 use crate::config::FileConfig;
 use crate::executor::Executor;
+use crate::inspect::Listing;
 use crate::liveness::life_file;
 use crate::platform::ASSUMPTION;
 use crate::preflight::preflight;
@@ -112,9 +115,16 @@ impl Backend for FileBackend {
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        let prefix = prefix.to_owned();
-        let after = after.cloned();
-        self.executor.run(None, move |locks| locks.list(&prefix, after.as_ref())).await
+        let mut listing = Listing::new(prefix, after);
+        loop {
+            listing = match self.executor.run(None, move |locks| listing.step(&locks.config)).await? {
+                ControlFlow::Continue(listing) => listing,
+                ControlFlow::Break(holders) => return Ok(Page::last(holders)),
+            };
+            report_progress();
+            // A step may have run on this thread, which also extends leases.
+            yield_now().await;
+        }
     }
 
     async fn raise_watermark(&self, name: &LockName, to: u64) -> Result<u64> {

@@ -1,17 +1,71 @@
 //! Reports the holders of one lock, and lists the held locks.
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
-use lock_core::{Holder, LockName, Mode, Page, Result};
+use lock_core::internal::ListingLimits;
+use lock_core::{Holder, LockName, Mode, Result};
 
 use crate::blocking_calls::{Locks, run_steps};
+use crate::config::FileConfig;
 use crate::liveness::clock_id::ClockId;
 use crate::protocol::lock_state::LockState;
 use crate::protocol::{self, live_entries};
 use crate::storage::directory_name::{DirectoryKind, directory_name};
 use crate::storage::lock_directory::LockDirectory;
-use crate::storage::root::Root;
+use crate::storage::root::{Directories, Root};
 
-/// The number of locks in one page of a listing. Each lock costs a few system calls.
-const PAGE_SIZE: usize = 256;
+/// How many directories one step of a listing examines. Each costs a few system calls.
+const STEP: usize = 256;
+
+/// A listing in progress. It reads the root directory once, since a directory cannot be read from a given name on.
+pub(crate) struct Listing {
+    prefix: String,
+    after: Option<LockName>,
+    /// `None` before the first step.
+    unread: Option<Directories>,
+    limits: ListingLimits,
+    found: BTreeMap<LockName, Holder>,
+}
+
+impl Listing {
+    pub(crate) fn new(prefix: &str, after: Option<&LockName>) -> Self {
+        let limits = ListingLimits::default();
+        Self { prefix: prefix.to_owned(), after: after.cloned(), unread: None, limits, found: BTreeMap::new() }
+    }
+
+    /// Examines the next directories. Returns the holders, sorted by name, once none is left.
+    pub(crate) fn step(mut self, config: &FileConfig) -> Result<ControlFlow<Vec<Holder>, Self>> {
+        let Some(root) = Root::open(config)? else { return Ok(ControlFlow::Break(Vec::new())) };
+        let mut unread = match self.unread.take() {
+            Some(unread) => unread,
+            None => root.directories()?,
+        };
+        for _ in 0..STEP {
+            let Some(directory) = unread.next(&root)? else {
+                return Ok(ControlFlow::Break(self.found.into_values().collect()));
+            };
+            if let Some(holder) = self.wanted_holder(&root, directory) {
+                self.limits.count_holder(&holder)?;
+                self.found.insert(holder.name.clone(), holder);
+            }
+        }
+        self.unread = Some(unread);
+        Ok(ControlFlow::Continue(self))
+    }
+
+    fn wanted_holder(&self, root: &Root<'_>, directory: DirectoryKind) -> Option<Holder> {
+        match directory {
+            DirectoryKind::Lock(name) if self.wants(&name) => listed_holder(root, directory_name(&name), Some(&name)),
+            // The directory's name is a hash, and only the records contain the lock's name.
+            DirectoryKind::Hashed(hash) => listed_holder(root, hash, None).filter(|holder| self.wants(&holder.name)),
+            _ => None,
+        }
+    }
+
+    fn wants(&self, name: &LockName) -> bool {
+        name.as_str().starts_with(&self.prefix) && self.after.as_ref().is_none_or(|after| name > after)
+    }
+}
 
 /// The read-only operations.
 impl Locks {
@@ -21,51 +75,6 @@ impl Locks {
 
     pub(crate) fn holders(&self, name: &LockName) -> Result<Vec<Holder>> {
         self.in_directory(name, Vec::new(), |directory| holders(directory, Some(name), usize::MAX))
-    }
-
-    pub(crate) fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        let Some(root) = Root::open(&self.config)? else { return Ok(Page::last(Vec::new())) };
-        let is_wanted = |name: &LockName| name.as_str().starts_with(prefix) && after.is_none_or(|after| name > after);
-        let mut names = Vec::new();
-        let mut hashed_holders = Vec::new();
-        for directory in root.directories()? {
-            match directory {
-                DirectoryKind::Lock(name) if is_wanted(&name) => names.push(name),
-                // The directory's name is a hash. Read the records now, since only they contain the lock's name, which
-                // is needed for filtering and sorting.
-                DirectoryKind::Hashed(directory) => {
-                    if let Some(holder) = listed_holder(&root, directory, None)
-                        && is_wanted(&holder.name)
-                    {
-                        hashed_holders.push(holder);
-                    }
-                }
-                _ => {}
-            }
-        }
-        names.sort_unstable();
-        hashed_holders.sort_unstable_by(|one, other| one.name.cmp(&other.name));
-
-        // Merge the two sorted lists, and stop reading records once there is more than one page.
-        let mut hashed_holders = hashed_holders.into_iter().peekable();
-        let mut items = Vec::new();
-        for name in names {
-            while let Some(earlier) = hashed_holders.next_if(|holder| holder.name < name) {
-                items.push(earlier);
-            }
-            if items.len() > PAGE_SIZE {
-                break;
-            }
-            items.extend(listed_holder(&root, directory_name(&name), Some(&name)));
-        }
-        items.extend(hashed_holders);
-
-        if items.len() <= PAGE_SIZE {
-            return Ok(Page::last(items));
-        }
-        items.truncate(PAGE_SIZE);
-        let last = items[PAGE_SIZE - 1].name.clone();
-        Ok(Page::and_more(items, last))
     }
 }
 

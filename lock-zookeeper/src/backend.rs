@@ -108,7 +108,7 @@ impl Backend for ZooKeeperBackend {
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
         let session = self.sessions.any().await?;
-        session.retry_until_ended(|| inspect::page(&session, &self.root, prefix, after)).await
+        session.retry_until_ended(|| inspect::list(&session, &self.root, prefix, after)).await
     }
 
     async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {

@@ -1,9 +1,7 @@
 //! Inspects, lists and force-releases the locks of other clients.
-use std::time::Duration;
-
 use futures_util::future::try_join_all;
+use lock_core::internal::ListingLimits;
 use lock_core::{FencingToken, Holder, LockName, Mode, Page, Release, Result, report_progress};
-use tokio::time::Instant;
 
 use crate::protocol::queue::{Queue, StoredClaim};
 use crate::protocol::znode_names::{lock_name, mode, owner, root_path};
@@ -11,13 +9,6 @@ use crate::session::Session;
 
 /// How many requests are sent together.
 const BATCH_SIZE: usize = 128;
-
-/// How many names a page covers, unless the root is large. Each page has to list the whole root again, so a page covers
-/// an eighth of the root's children if that is more.
-const PAGE_NAMES: usize = 1000;
-
-/// The time after which a page ends early, to stay within the caller's timeout on a slow network.
-const PAGE_TIME: Duration = Duration::from_millis(500);
 
 /// Returns the first `limit` holders of a lock.
 pub(crate) async fn holders(queue: &Queue<'_>, limit: usize) -> Result<Vec<Holder>> {
@@ -53,8 +44,9 @@ pub(crate) async fn force_release(queue: &Queue<'_>, only: Option<FencingToken>)
     Ok(release)
 }
 
-/// Returns a page of the locks whose names begin with `prefix`, in the order of their names.
-pub(crate) async fn page(
+/// Returns the locks whose names begin with `prefix`, in the order of their names. They are one page, since each further
+/// page would have to list the whole root again.
+pub(crate) async fn list(
     session: &Session,
     root: &str,
     prefix: &str,
@@ -66,19 +58,17 @@ pub(crate) async fn page(
     let mut names = Vec::from_iter(children.iter().filter_map(|child| lock_name(child)).filter(is_requested));
     names.sort_unstable();
 
-    let deadline = Instant::now() + PAGE_TIME;
-    let size = PAGE_NAMES.max(children.len() / 8).min(names.len());
-    let mut page = Page::last(Vec::new());
-    for batch in names[..size].chunks(BATCH_SIZE) {
+    let mut limits = ListingLimits::default();
+    let mut found = Vec::new();
+    for batch in names.chunks(BATCH_SIZE) {
+        report_progress();
         let holders = try_join_all(batch.iter().map(|name| first_holder(session, root, name))).await?;
-        page.items.extend(holders.into_iter().flatten());
-        let has_more = batch.last() != names.last();
-        page.next = if has_more { batch.last().cloned() } else { None };
-        if Instant::now() >= deadline {
-            break;
+        for holder in holders.into_iter().flatten() {
+            limits.count_holder(&holder)?;
+            found.push(holder);
         }
     }
-    Ok(page)
+    Ok(Page::last(found))
 }
 
 async fn first_holder(session: &Session, root: &str, name: &LockName) -> Result<Option<Holder>> {

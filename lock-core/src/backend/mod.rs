@@ -11,6 +11,7 @@ pub mod contract {
 mod finding;
 mod forward;
 mod holder;
+mod listing;
 mod memory;
 mod namespace;
 mod permits;
@@ -39,6 +40,8 @@ pub(crate) use self::claim::TRIAL_PREFIX;
 pub use self::claim::{About, Claim, Mode, Place};
 pub use self::finding::{Depth, Finding, Level, Weakness};
 pub use self::holder::Holder;
+pub use self::listing::ListingLimits;
+pub(crate) use self::listing::{Listed, read_pages};
 pub use self::memory::MemoryBackend;
 pub(crate) use self::namespace::{Namespaced, is_in_namespace};
 pub use self::permits::wait_for_permit;
@@ -210,6 +213,9 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
 
     /// Returns one page of the held locks whose names start with `prefix`, sorted by name. If `after` is set, the page
     /// starts after that name. The page has one item per lock, which is the result of [`inspect`](Self::inspect).
+    ///
+    /// If the service cannot start at a name, return all locks as one page, and call [`report_progress`] while reading
+    /// them. Reading everything again for each page would take quadratic time.
     ///
     /// # Errors
     ///

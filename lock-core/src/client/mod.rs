@@ -18,7 +18,7 @@ use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
 
-use crate::backend::Depth;
+use crate::backend::{Depth, Listed, read_pages};
 use crate::keeper::{Background, ClientContext};
 use crate::takeover::successor::Listener;
 use crate::{Backend, Capabilities, Error, ErrorKind, Finding, Holder, LockName, Page, Result};
@@ -130,7 +130,7 @@ impl LockClient {
     ///
     /// - [`Unsupported`](ErrorKind::Unsupported) if the backend cannot list locks.
     /// - [`Unavailable`](ErrorKind::Unavailable) if the service is unavailable.
-    /// - [`Denied`](ErrorKind::Denied) if the service rejects the request.
+    /// - [`Denied`](ErrorKind::Denied) if the service rejects the request, or the listing exceeds 256 MiB.
     /// - [`Closed`](ErrorKind::Closed) or [`Unexpected`](ErrorKind::Unexpected).
     ///
     /// # Cancel safety
@@ -161,24 +161,15 @@ impl LockClient {
 
     /// Reads all pages of a listing. `read_page` receives the cursor from the previous page, or `None` for the first
     /// page.
-    pub(crate) async fn collect_pages<T: Send + 'static, F: Future<Output = Result<Page<T>>> + Send + 'static>(
+    pub(crate) async fn collect_pages<
+        T: Listed + Send + 'static,
+        F: Future<Output = Result<Page<T>>> + Send + 'static,
+    >(
         &self,
         read_page: impl Fn(Arc<dyn Backend>, Option<LockName>) -> F,
     ) -> Result<Vec<T>> {
-        let mut found = Vec::new();
-        let mut after = None;
-        loop {
-            let page = self.call_backend(|backend| read_page(backend, after.clone())).await?;
-            found.extend(page.items);
-            match page.next {
-                Some(next) if after.as_ref().is_some_and(|after| next <= *after) => {
-                    let message = format!("the lock listing did not advance: the backend returned the cursor {next:?}");
-                    return Err(Error::new(ErrorKind::Unexpected, message));
-                }
-                Some(next) => after = Some(next),
-                None => return Ok(found),
-            }
-        }
+        let read_page = &read_page;
+        read_pages(None, |after| self.call_backend(move |backend| read_page(backend, after))).await
     }
 
     /// Checks whether the service is suitable for locks with the client's [TTL](LockClientBuilder::ttl). If the backend

@@ -1,12 +1,14 @@
 //! Inspects, lists and force-releases the locks of both services.
 use std::collections::BTreeMap;
 
+use futures_util::FutureExt;
 use futures_util::future::try_join;
 
 use super::offset::MARGIN;
 use super::pair::{Pair, Side};
 use super::record::Record;
 use super::services::Services;
+use crate::backend::{Listed, names_after, read_pages};
 use crate::{Backend, Error, FencingToken, Holder, LockName, Page, Release, Result, report_progress};
 
 impl Services {
@@ -36,15 +38,26 @@ impl Services {
     }
 
     pub(super) async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
-        let (pages, record) = try_join(self.on_both(|backend| backend.list(prefix, after)), self.read_record()).await?;
-        let (by_name, next) = merge_pages(pages, |holder| &holder.name);
+        let listings = self.on_both(|backend| {
+            read_listing(after, move |after| async move { backend.list(prefix, after.as_ref()).await })
+        });
+        let (listings, record) = try_join(listings, self.read_record()).await?;
+        let mut by_name = BTreeMap::<LockName, Pair<Vec<Holder>>>::new();
+        for (side, holders) in listings.with_sides() {
+            for holder in holders {
+                by_name.entry(holder.name.clone()).or_default()[side].push(holder);
+            }
+        }
         let items = by_name.into_values().filter_map(|found| self.merge(found, record).into_iter().next());
-        Ok(Page { items: items.collect(), next })
+        Ok(Page::last(items.collect()))
     }
 
     pub(super) async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
-        let (by_name, next) = merge_pages(self.on_both(|backend| backend.list_watermarks(after)).await?, |name| name);
-        Ok(Page { items: by_name.into_keys().collect(), next })
+        let listings = self.on_both(|backend| {
+            read_listing(after, move |after| async move { backend.list_watermarks(after.as_ref()).await })
+        });
+        let Pair { old, new } = listings.await?;
+        Ok(names_after(old.into_iter().chain(new), after))
     }
 
     /// Force-releases the lock on both services. Each request names the token of the grant that it is to end. Otherwise
@@ -147,34 +160,11 @@ impl Services {
     }
 }
 
-/// The items of the old and the new service, by name.
-type ByName<T> = BTreeMap<LockName, Pair<Vec<T>>>;
-
-/// Merges a page from each service. Returns the items up to the lower of the two cursors, and that cursor. Later items
-/// are left for the next page, since one service has not listed their names yet.
-fn merge_pages<T>(pages: Pair<Page<T>>, name: impl Fn(&T) -> &LockName) -> (ByName<T>, Option<LockName>) {
-    let next = [&pages.old, &pages.new].into_iter().filter_map(|page| page.next.clone()).min();
-    let mut by_name = ByName::new();
-    for (side, page) in pages.with_sides() {
-        for item in page.items {
-            if next.as_ref().is_none_or(|next| name(&item) <= next) {
-                by_name.entry(name(&item).clone()).or_default()[side].push(item);
-            }
-        }
-    }
-    (by_name, next)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_beyond_either_page_are_left_for_the_next() {
-        let names = |text: &str| Vec::from_iter(text.split(' ').map(|name| LockName::new(name).unwrap()));
-        let cursor = LockName::new("c").unwrap();
-        let pages = Pair { old: Page::last(names("b c e")), new: Page::and_more(names("a c"), cursor.clone()) };
-        let (by_name, next) = merge_pages(pages, |name| name);
-        assert_eq!((Vec::from_iter(by_name.into_keys()), next), (names("a b c"), Some(cursor)));
-    }
+/// Reads the whole listing of one service. If the two listings were merged page by page, the service with the larger
+/// pages would have to repeat one of them for each page of the other.
+fn read_listing<T: Listed, F: Future<Output = Result<Page<T>>>>(
+    after: Option<&LockName>,
+    read_page: impl Fn(Option<LockName>) -> F,
+) -> impl Future<Output = Result<Vec<T>>> {
+    read_pages(after.cloned(), move |after| read_page(after).inspect(|_| report_progress()))
 }

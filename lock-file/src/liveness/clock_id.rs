@@ -1,7 +1,7 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
-use lock_core::internal::OnceBox;
+use lock_core::internal::{OnceBox, read_text};
 use lock_core::{Error, ErrorKind, Result};
 use nix::unistd::gethostname;
 
@@ -54,7 +54,7 @@ impl ClockId {
             Error::new(ErrorKind::Unavailable, format!("cannot read the boot ID from {error}")).with_source(error)
         })?;
         let host_name = || gethostname().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-        let machine_id = fs::read_to_string("/etc/machine-id").map(|id| id.trim().to_owned()).unwrap_or_default();
+        let machine_id = read_text("/etc/machine-id".as_ref()).map(|id| id.trim().to_owned()).unwrap_or_default();
         Ok(Self {
             host: if machine_id.is_empty() { host_name() } else { machine_id },
             boot: boot.trim().to_owned(),

@@ -6,7 +6,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use lock_core::{Clock, Error, ErrorKind, Result};
-use nix::dir::{Dir, Type};
+use nix::dir::{Dir, OwningIter, Type};
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open, openat, renameat};
 use nix::sys::stat::{FileStat, Mode, fchmod, fstat, mkdirat, mode_t};
@@ -156,19 +156,10 @@ impl<'a> Root<'a> {
         }
     }
 
-    /// Lists the subdirectories.
-    pub(crate) fn directories(&self) -> Result<Vec<DirectoryKind>> {
-        let to_error = |errno| io_error("list", self.path(), errno);
-        let mut entries = Dir::openat(&self.fd, ".", DIRECTORY_FLAGS, Mode::empty()).map_err(to_error)?;
-        let mut found = Vec::new();
-        for entry in entries.iter() {
-            let entry = entry.map_err(to_error)?;
-            // Some file systems do not report the type, so include entries whose type is unknown.
-            if entry.file_type().is_none_or(|kind| kind == Type::Directory) {
-                found.push(DirectoryKind::from_directory(entry.file_name().to_bytes()));
-            }
-        }
-        Ok(found)
+    /// Starts a listing of the subdirectories.
+    pub(crate) fn directories(&self) -> Result<Directories> {
+        let entries = Dir::openat(&self.fd, ".", DIRECTORY_FLAGS, Mode::empty());
+        Ok(Directories(entries.map_err(|errno| io_error("list", self.path(), errno))?.into_iter()))
     }
 
     /// Makes the names of the subdirectories durable.
@@ -184,6 +175,22 @@ impl<'a> Root<'a> {
                 let _ = sync_directory(&fd);
             }
         }
+    }
+}
+
+/// The subdirectories of a root, in any order. It can outlive the [`Root`] that has opened it.
+pub(crate) struct Directories(OwningIter);
+
+impl Directories {
+    pub(crate) fn next(&mut self, root: &Root<'_>) -> Result<Option<DirectoryKind>> {
+        for entry in &mut self.0 {
+            let entry = entry.map_err(|errno| io_error("list", root.path(), errno))?;
+            // Some file systems do not report the type, so include entries whose type is unknown.
+            if entry.file_type().is_none_or(|kind| kind == Type::Directory) {
+                return Ok(Some(DirectoryKind::from_directory(entry.file_name().to_bytes())));
+            }
+        }
+        Ok(None)
     }
 }
 

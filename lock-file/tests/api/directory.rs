@@ -46,7 +46,7 @@ async fn a_lock_that_cannot_be_read_does_not_hide_the_others_from_a_listing() {
 }
 
 #[tokio::test]
-async fn held_locks_are_listed_in_order_and_by_pages() {
+async fn held_locks_are_listed_in_order_in_one_pass() {
     let lab = Lab::new();
     let backend = lab.backend();
     let long = "long ".repeat(60);
@@ -63,21 +63,12 @@ async fn held_locks_are_listed_in_order_and_by_pages() {
     fs::write(lab.path("file"), "").unwrap();
     symlink("a", lab.path("link")).unwrap();
 
-    let mut listed = Vec::new();
-    let mut after = None;
-    let mut pages = 0;
-    loop {
-        let page = backend.list("", after.as_ref()).await.unwrap();
-        listed.extend(page.items.iter().map(|holder| holder.name.as_str().to_owned()));
-        pages += 1;
-        after = page.next;
-        if after.is_none() {
-            break;
-        }
-    }
+    // A second page would have to read the whole directory again.
+    let page = backend.list("", None).await.unwrap();
     names.sort();
-    assert_eq!(listed, names);
-    assert!(pages > 1);
+    assert_eq!(Vec::from_iter(page.items.iter().map(|holder| holder.name.as_str())), names);
+    assert_eq!(page.next, None);
+    assert_eq!(backend.list("many/", Some(&name("many/97"))).await.unwrap().items.len(), 2);
     assert_eq!(backend.list("long", None).await.unwrap().items.len(), 1);
     assert_eq!(backend.list("many/29", None).await.unwrap().items.len(), 11);
     assert!(backend.list("none", None).await.unwrap().items.is_empty());

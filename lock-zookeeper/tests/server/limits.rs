@@ -149,7 +149,7 @@ pub(crate) async fn closing_deletes_the_empty_znodes_that_the_client_created() {
     assert_eq!(ensemble.plain.list_children("/lock").await.unwrap(), ["00001"]);
 }
 
-pub(crate) async fn list_pages_and_does_not_write_for_each_name() {
+pub(crate) async fn list_reads_the_root_once_and_does_not_write_for_each_name() {
     let ensemble = Ensemble::start_with(LONG_SESSIONS).await;
     let holder = ensemble.backend();
     let claims = acquire_many(&holder, 1100).await;
@@ -160,5 +160,5 @@ pub(crate) async fn list_pages_and_does_not_write_for_each_name() {
     let writes = zxid().await - before;
     assert!(listed.iter().map(|holder| &holder.name).eq(claims.iter().map(|claim| &claim.name)));
     assert!(writes < 30, "{writes} writes");
-    assert!(holder.list("", None).await.unwrap().next.is_some());
+    assert!(holder.list("", None).await.unwrap().next.is_none());
 }

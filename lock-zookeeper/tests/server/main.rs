@@ -58,7 +58,7 @@ fn main() -> ExitCode {
         limits::locks_and_watches_with_2_mb_of_paths_survive_a_reconnect,
         limits::a_client_is_refused_past_8_mib_of_paths_until_it_releases,
         limits::empty_znodes_are_bounded_and_foreign_ones_are_kept,
-        limits::list_pages_and_does_not_write_for_each_name,
+        limits::list_reads_the_root_once_and_does_not_write_for_each_name,
         preflight::preflight_reports_a_low_limit_a_foreign_server_and_a_failed_server,
     ]);
     let interop = Extra::INTEROP.tests(tests![

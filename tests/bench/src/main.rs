@@ -18,7 +18,9 @@ use clap::{Parser, ValueEnum};
 use lock_matrix::Kind;
 
 use crate::turns::Turns;
-use crate::workloads::{Settings, burst, contended, held, overload, spawn, uncontended, variants, zookeeper_clients};
+use crate::workloads::{
+    Settings, burst, contended, held, list, overload, spawn, uncontended, variants, zookeeper_clients,
+};
 
 /// Starts servers on loopback, runs each workload on each backend, and prints a Markdown table per workload.
 #[derive(Parser)]
@@ -63,6 +65,8 @@ enum Workload {
     Spawn,
     /// The CPU time and memory for many held locks
     Held,
+    /// The time of a listing of 1,000 and of 10,000 held locks
+    List,
     /// One new client, and eight, get 1,000 acquires at the same time
     Burst,
     /// A busy client under overload and after outages
@@ -100,6 +104,7 @@ async fn main() {
             Workload::Variants => variants::run(&settings, short_turns).await,
             Workload::Spawn => spawn::run(&settings, short_turns).await,
             Workload::Held => held::run(&settings).await,
+            Workload::List => list::run(&settings, short_turns).await,
             Workload::Burst => burst::run(&settings, short_turns).await,
             Workload::Overload => overload::run(&settings).await,
             Workload::ZookeeperClients => tokio::task::spawn_blocking(zookeeper_clients::run).await.unwrap(),

@@ -23,12 +23,23 @@ pub(crate) struct Service {
 impl Service {
     /// Starts three servers if `kind` is Redlock, etcd or ZooKeeper, and one server for any other backend.
     pub(crate) async fn start(kind: Kind, round_trip: Option<Duration>, compaction_interval: Duration) -> Self {
+        Self::start_with(kind, round_trip, compaction_interval, &[]).await
+    }
+
+    /// Like [`start`](Self::start), with further settings for the servers.
+    pub(crate) async fn start_with(
+        kind: Kind,
+        round_trip: Option<Duration>,
+        compaction_interval: Duration,
+        further: &[&str],
+    ) -> Self {
         let settings: &[&str] = match kind {
             Kind::Etcd => &["--unsafe-no-fsync=false"],
             Kind::ZooKeeper => &["forceSync=yes"],
             Kind::MySql => &["--max-connections=1000"],
             _ => &[],
         };
+        let settings = &[settings, further].concat();
         let is_large = matches!(kind, Kind::Etcd | Kind::ZooKeeper);
         let environment = &[("JVMFLAGS", "-XX:TieredStopAtLevel=4 -Xmx512m")];
         let options = Options { round_trip, is_large, settings, environment, ..Options::default() };

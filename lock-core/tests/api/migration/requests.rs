@@ -1,7 +1,7 @@
 //! What the migration's backend sends to each service, and how it combines their responses.
 use std::sync::atomic::Ordering;
 
-use lock_core::{Attempt, Backend, Claim, ErrorKind, FencingToken, Op, Place, Timeouts};
+use lock_core::{Attempt, Backend, Claim, ErrorKind, FencingToken, LockClient, Op, Place, Timeouts};
 
 use super::services::{Services, Side, TTL, acquire, name, waiter};
 use super::spy::{Spy, migrate};
@@ -143,4 +143,17 @@ async fn either_service_can_need_a_connection_but_independent_watches_need_both(
         assert_eq!(backend.needs_connection(), needs_connection, "{flags:?}");
         assert_eq!(backend.has_independent_watches(), has_independent_watches, "{flags:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listing_reads_each_service_once_whatever_the_size_of_its_pages() {
+    let (backend, [old, new]) = migrate([Spy::default(), Spy { has_small_pages: true, ..Spy::default() }]);
+    for (service, names) in [(&old, ["b", "c", "e"]), (&new, ["a", "c", "d"])] {
+        for lock in names {
+            service.try_acquire(&Claim::new(name(lock), TTL)).await.unwrap();
+        }
+    }
+    let listed = LockClient::new(backend).list("").await.unwrap();
+    assert_eq!(Vec::from_iter(listed.iter().map(|holder| holder.name.as_str())), ["a", "b", "c", "d", "e"]);
+    assert_eq!([old, new].map(|service| service.locks.calls(Op::List)), [1, 4]);
 }

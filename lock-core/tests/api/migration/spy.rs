@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use lock_core::unstable::migration::Migration;
 use lock_core::{
-    Attempt, Backend, Capabilities, Claim, Extension, Finding, Holder, LockClient, LockName, Place, Release, Result,
-    TestLocks, Timeouts, TtlPer, async_trait,
+    Attempt, Backend, Capabilities, Claim, Extension, Finding, Holder, LockClient, LockName, Page, Place, Release,
+    Result, TestLocks, Timeouts, TtlPer, async_trait,
 };
 
 use crate::scripted::locked;
@@ -18,6 +18,8 @@ pub(crate) struct Spy {
     pub(crate) address: &'static str,
     pub(crate) findings: Vec<Finding>,
     pub(crate) has_sessions: bool,
+    /// Whether a page of a listing has only one lock.
+    pub(crate) has_small_pages: bool,
     pub(crate) needs_connection: bool,
     pub(crate) has_independent_watches: bool,
     /// The claim of each acquire, extension and release.
@@ -67,6 +69,14 @@ impl Backend for Spy {
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
         self.locks.inspect(name).await
+    }
+
+    async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
+        let page = self.locks.list(prefix, after).await?;
+        Ok(match page.items.first() {
+            Some(first) if self.has_small_pages => Page::and_more(vec![first.clone()], first.name.clone()),
+            _ => page,
+        })
     }
 
     async fn watch_holder(&self, _: &LockName, seen: Option<&Holder>) {

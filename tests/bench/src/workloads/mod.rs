@@ -2,6 +2,7 @@
 pub(crate) mod burst;
 pub(crate) mod contended;
 pub(crate) mod held;
+pub(crate) mod list;
 pub(crate) mod overload;
 pub(crate) mod spawn;
 pub(crate) mod uncontended;
