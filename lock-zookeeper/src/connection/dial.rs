@@ -11,6 +11,7 @@ use zookeeper_client::{Acls, Client, Connector, SessionInfo};
 use crate::config::{Access, Acl};
 use crate::connection::authentication::with_login;
 use crate::connection::failure::Failure;
+use crate::connection::screening::Screening;
 use crate::connection::tls_tunnel::Tunnel;
 use crate::connection::{Connection, Endpoint, Route, reactor, tls};
 use crate::error::{classify, is_retryable};
@@ -35,6 +36,7 @@ pub(crate) struct Dialer {
     connector: Connector,
     pub(crate) access: Arc<Access>,
     pub(crate) credentials: CredentialSet,
+    screening: Arc<Screening>,
     /// How long a server may be unresponsive before its connection is replaced.
     connection_timeout: Duration,
     /// The client's limit for opening a connection, with all retries.
@@ -58,6 +60,7 @@ impl Dialer {
         access: Arc<Access>,
         #[cfg_attr(not(feature = "tls-aws-lc-rs"), expect(unused_variables, reason = "the tunnel runs TLS"))]
         certificates: &tls::Certificates,
+        screening: Arc<Screening>,
         credentials: CredentialSet,
         timeouts: Timeouts,
         clock: Clock,
@@ -88,6 +91,7 @@ impl Dialer {
             password_hint: credentials.login.as_ref().and_then(|login| login.hint),
             access,
             credentials,
+            screening,
             clock,
         })
     }
@@ -182,7 +186,10 @@ impl Dialer {
         let attempts = addresses.into_iter().map(|address| async move {
             let endpoint = match tls {
                 Some(tls) => Endpoint::Tunnel(address, Arc::clone(tls)),
-                None => Endpoint::Direct(format!("tcp://{address}")),
+                None => {
+                    self.screening.check(address, timeout).await?;
+                    Endpoint::Direct(format!("tcp://{address}"))
+                }
             };
             if !crate_runs_tls && let Some(connection) = self.try_route(route(endpoint), wanted).await? {
                 return Ok(connection);

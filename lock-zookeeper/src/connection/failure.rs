@@ -22,11 +22,21 @@ impl Failure {
     pub(crate) async fn diagnose(address: SocketAddr, tls: Option<&TlsClient>, limit: Duration) -> Self {
         let Ok(probed) = timeout(limit, probe(address, tls)).await else { return Self::Unresponsive };
         match probed {
-            Err(error) if error.kind() != ErrorKind::Unavailable => Self::Rejected(error),
-            Err(error) if !is_connection_reset(&error) => Self::Unreachable(error),
+            Err(error) => Self::of_connecting(error, tls.is_some()),
             // The probe has reached the server, so the server itself must have closed the connection of the failed
             // attempt.
-            _ => Self::Closed { is_secure: tls.is_some() },
+            Ok(()) => Self::Closed { is_secure: tls.is_some() },
+        }
+    }
+
+    /// Classifies the error of opening a stream.
+    pub(crate) fn of_connecting(error: Error, is_secure: bool) -> Self {
+        if error.kind() != ErrorKind::Unavailable {
+            Self::Rejected(error)
+        } else if is_connection_reset(&error) {
+            Self::Closed { is_secure }
+        } else {
+            Self::Unreachable(error)
         }
     }
 

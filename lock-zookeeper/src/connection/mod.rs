@@ -8,6 +8,7 @@ mod authentication;
 pub(crate) mod dial;
 mod failure;
 mod reactor;
+mod screening;
 pub(crate) mod server_selection;
 pub(crate) mod tls;
 mod tls_tunnel;

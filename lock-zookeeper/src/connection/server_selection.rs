@@ -13,6 +13,7 @@ use crate::config::Access;
 use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::failure::Failure;
+use crate::connection::screening::Screening;
 use crate::connection::tls::Certificates;
 
 /// How long one server may take to respond before the client also tries the next one.
@@ -39,6 +40,7 @@ pub(crate) struct Ensemble {
     pub(crate) root: String,
     access: Arc<Access>,
     certificates: Certificates,
+    screening: Arc<Screening>,
     /// For each server, whether its last connection failed or is still pending. Such servers are tried last.
     suspects: Mutex<Vec<bool>>,
 }
@@ -57,6 +59,7 @@ impl Ensemble {
             root,
             access,
             certificates: Certificates::default(),
+            screening: Arc::default(),
             suspects: Mutex::new(vec![false; servers.len()]),
             servers,
         }
@@ -87,7 +90,9 @@ impl Ensemble {
 
     pub(crate) async fn dialer(&self, credentials: CredentialSet, wanted: Duration) -> Result<Dialer> {
         let access = Arc::clone(&self.access);
-        Dialer::new(access, &self.certificates, credentials, self.timeouts.get(), self.clock.clone(), wanted).await
+        let screening = Arc::clone(&self.screening);
+        let timeouts = self.timeouts.get();
+        Dialer::new(access, &self.certificates, screening, credentials, timeouts, self.clock.clone(), wanted).await
     }
 
     /// Opens a session, for which it requests the `wanted` timeout. Uses the first server that grants `at_least` the
