@@ -1,4 +1,5 @@
 //! Runs a program that prints credentials, such as a kubeconfig's plugin. The program may wait for the user to sign in.
+use std::future::pending;
 use std::io::{self, IsTerminal};
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
@@ -8,7 +9,7 @@ use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
 use serde_json::Value;
 use tokio::io::AsyncReadExt;
-use tokio::process::Child;
+use tokio::process::{Child, ChildStdout};
 use tokio::time::{Instant, timeout};
 
 use crate::error::io_error;
@@ -21,7 +22,7 @@ const FIRST_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// credentials expire.
 const LATER_TIMEOUT: Duration = Duration::from_secs(2 * 60);
 
-const MAX_OUTPUT_BYTES: u64 = 1 << 20;
+const MAX_OUTPUT_MIB: usize = 1;
 
 /// Runs the credential programs of one client, one at a time.
 #[derive(Debug, Default)]
@@ -40,14 +41,15 @@ impl Programs {
         lock(&self.0).is_none() && io::stdin().is_terminal()
     }
 
-    /// Runs `command`, and returns the JSON that it prints, or null if it prints no valid JSON.
+    /// Runs `command`, and returns the JSON that its output starts with, or null if there is none.
     ///
     /// The command's standard error is not captured, but goes to the standard error of this process. That output may
     /// contain a prompt that the user has to see, or a secret that must not appear in an error message.
     ///
     /// # Errors
     ///
-    /// `InvalidConfig` if the command cannot start, `Denied` if it fails, and `Unavailable` if it takes too long.
+    /// `InvalidConfig` if the command cannot start, `Denied` if it fails or prints too much, and `Unavailable` if it
+    /// takes too long.
     pub async fn run(&self, name: &str, command: Command, wants_terminal: bool) -> Result<Value> {
         let input = if wants_terminal && self.has_terminal() { Stdio::inherit() } else { Stdio::null() };
         let mut command = tokio::process::Command::from(command);
@@ -75,21 +77,63 @@ impl Programs {
 }
 
 async fn read_json(name: &str, mut child: Child) -> Result<Value> {
-    let mut output = Vec::new();
-    let pipe = child.stdout.take().expect("it is piped");
-    let mut stdout = pipe.take(MAX_OUTPUT_BYTES);
-    // Stop reading as soon as the output is complete JSON. The end of the pipe may never come, because a browser or an
-    // agent that the program has started can keep the pipe open.
-    while serde_json::from_slice::<Value>(&output).is_err() {
-        let bytes_read = stdout.read_buf(&mut output).await.map_err(io_error)?;
-        if bytes_read == 0 {
-            break;
-        }
-    }
+    let mut output = Output { name, pipe: child.stdout.take().expect("it is piped"), bytes: Vec::new() };
+    // The end of the pipe may never come, because a browser or an agent that the program has started can keep the pipe
+    // open. So this waits only for complete JSON, and then for the program's exit.
+    let json = output.json().await?;
+    let status = tokio::select! {
+        biased;
+        status = child.wait() => status,
+        // The program would never exit if it were blocked on a full pipe.
+        error = output.drain() => return Err(error),
+    };
     // `wait` fails if this process ignores SIGCHLD, or if it runs as process 1 and reaps all children. The exit status
     // is then unknown, and the output is used as after a success.
-    match child.wait().await {
+    match status {
         Ok(status) if !status.success() => Err(Error::new(ErrorKind::Denied, format!("{name} failed ({status})"))),
-        _ => Ok(serde_json::from_slice(&output).unwrap_or_default()),
+        _ => Ok(json),
+    }
+}
+
+/// The standard output of the program `name`.
+struct Output<'a> {
+    name: &'a str,
+    pipe: ChildStdout,
+    bytes: Vec<u8>,
+}
+
+impl Output<'_> {
+    /// Reads until the output starts with a complete JSON value. Returns null if the pipe ends first.
+    async fn json(&mut self) -> Result<Value> {
+        while self.read_more().await? {
+            if let Some(Ok(json)) = serde_json::Deserializer::from_slice(&self.bytes).into_iter().next() {
+                return Ok(json);
+            }
+        }
+        Ok(Value::Null)
+    }
+
+    /// Reads the rest of the output. Resolves only if that fails.
+    async fn drain(&mut self) -> Error {
+        loop {
+            match self.read_more().await {
+                Ok(true) => {}
+                Ok(false) => return pending().await,
+                Err(error) => return error,
+            }
+        }
+    }
+
+    /// Returns `false` at the end of the pipe.
+    async fn read_more(&mut self) -> Result<bool> {
+        let bytes_read = self.pipe.read_buf(&mut self.bytes).await.map_err(io_error)?;
+        if self.bytes.len() > MAX_OUTPUT_MIB << 20 {
+            let message = format!(
+                "{} printed too much: the limit is {MAX_OUTPUT_MIB} MiB; make it log to standard error",
+                self.name
+            );
+            return Err(Error::new(ErrorKind::Denied, message));
+        }
+        Ok(bytes_read > 0)
     }
 }

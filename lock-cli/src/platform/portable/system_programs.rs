@@ -10,9 +10,11 @@ use rustix::process::Signal;
 
 use crate::process::SignalMask;
 
+const MAX_OUTPUT_MIB: usize = 16;
+
 /// Returns the output of `program`, which is killed if it writes nothing for `timeout`.
 pub(super) fn output(program: &str, arguments: &[&str], timeout: Option<Duration>) -> io::Result<String> {
-    let (mut reader, writer) = UnixStream::pair()?;
+    let (reader, writer) = UnixStream::pair()?;
     // Set the timeout before starting the program, since macOS refuses the call once the other end is closed.
     reader.set_read_timeout(timeout)?;
     let mut child = Command::new(program)
@@ -22,16 +24,24 @@ pub(super) fn output(program: &str, arguments: &[&str], timeout: Option<Duration
         .stdout(OwnedFd::from(writer))
         .stderr(Stdio::null())
         .spawn()?;
-    let mut output = Vec::new();
-    if let Err(error) = reader.read_to_end(&mut output) {
+    let output = read_all(reader).inspect_err(|_| {
         // Do not wait for the killed program, since it may be stuck in the kernel.
         let _ = child.kill();
-        return Err(if error.kind() == io::ErrorKind::WouldBlock { io::ErrorKind::TimedOut.into() } else { error });
-    }
+    })?;
     // Ignore an error from `wait`, since another thread may have reaped the child already.
     match child.wait() {
         Ok(status) if !status.success() => Err(io::Error::other(status.to_string())),
         _ => Ok(String::from_utf8_lossy(&output).into_owned()),
+    }
+}
+
+fn read_all(reader: UnixStream) -> io::Result<Vec<u8>> {
+    let mut output = Vec::new();
+    match reader.take((MAX_OUTPUT_MIB << 20) as u64 + 1).read_to_end(&mut output) {
+        Ok(length) if length <= MAX_OUTPUT_MIB << 20 => Ok(output),
+        Ok(_) => Err(io::Error::other(format!("it printed too much: the limit is {MAX_OUTPUT_MIB} MiB"))),
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(io::ErrorKind::TimedOut.into()),
+        Err(error) => Err(error),
     }
 }
 
