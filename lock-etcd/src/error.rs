@@ -2,7 +2,7 @@
 use etcd_client::Error as ClientError;
 use lock_core::internal::scrub;
 use lock_core::{Error, ErrorKind, Secret};
-use lock_net::is_tls_failure;
+use lock_net::{MAX_RESPONSE_MIB, TooLarge, is_tls_failure};
 use tonic::{Code, Status};
 
 pub(crate) type ClientResult<T> = Result<T, ClientError>;
@@ -53,6 +53,12 @@ pub(crate) fn classify(error: ClientError) -> Error {
         _ => return Error::new(ErrorKind::Unavailable, error.to_string()).with_source(error),
     };
     let message = status.message();
+    // tonic reports its own limit as a status, with a text that names no remedy.
+    if status.code() == Code::OutOfRange && message.contains("decoded message length too large") {
+        let message =
+            format!("response too large: the limit is {MAX_RESPONSE_MIB} MiB; use a prefix without other data");
+        return Error::new(ErrorKind::Unexpected, message).with_marker::<TooLarge>();
+    }
     let (kind, remedy) = match code(&status) {
         Code::Unauthenticated => (ErrorKind::Denied, "; check the user and the password"),
         Code::PermissionDenied => {

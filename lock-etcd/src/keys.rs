@@ -12,6 +12,9 @@ const NO_LEASE: i64 = 0;
 /// The number of hexadecimal digits in an owner ID.
 const OWNER_ID_DIGITS: usize = 32;
 
+/// How much of a value is kept. Only another program writes a longer one.
+const MAX_VALUE_BYTES: usize = 4096;
+
 /// Builds and parses the keys under the configured prefix.
 ///
 /// The queue of a lock consists of all keys that begin with `<prefix><name>/`, as with other clients. A slash in a
@@ -93,7 +96,7 @@ impl Keys {
     /// Returns the lock that a key belongs to and its queue entry, or `None` for unrelated data.
     pub(crate) fn entry(&self, kv: &KeyValue) -> Option<(LockName, Entry)> {
         let (name, owner) = self.parse(kv.key_str().ok()?, kv.lease())?;
-        let value = String::from_utf8_lossy(kv.value());
+        let value = String::from_utf8_lossy(kv.value().get(..MAX_VALUE_BYTES).unwrap_or(kv.value()));
         // Only a key that this crate has written can be a reader. Another client's key, such as a candidate in an
         // election, can have any value, including one that starts with `SHARED`.
         let (mode, about) = match value.strip_prefix(SHARED) {

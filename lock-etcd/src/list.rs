@@ -9,13 +9,15 @@
 //! | order of names | the end of the name | space to `.` | a slash | `0` and above |
 //! | order of keys | a slash | space to `.` | the end of the name | `0` and above |
 use std::collections::BTreeMap;
+use std::mem;
 use std::ops::Range;
 use std::time::Duration;
 
 use etcd_client::GetOptions;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use lock_core::{Holder, LockName, Page, Result};
+use lock_core::{Holder, LockName, Page, Result, report_progress};
+use lock_net::TooLarge;
 use tokio::time::Instant;
 
 use crate::inspect::{CONCURRENT_READS, holder};
@@ -28,6 +30,9 @@ const PAGE_NAMES: usize = 1000;
 /// How long the leases of a page's locks are read. After that the page ends early, to stay within the caller's timeout
 /// on a slow network.
 const PAGE_TIME: Duration = Duration::from_secs(1);
+
+/// This many keys fit in a response even if each has the largest value that etcd accepts by default.
+const FEW_KEYS: i64 = 16;
 
 type KeyRange = Range<Vec<u8>>;
 
@@ -57,8 +62,19 @@ pub(crate) async fn list(store: &Store, prefix: &str, after: Option<&LockName>) 
 async fn first_locks(store: &Store, mut unread: Vec<KeyRange>) -> Result<BTreeMap<LockName, Entry>> {
     let mut found = BTreeMap::new();
     let mut limit = 2 * PAGE_NAMES as i64;
+    let mut too_large = Vec::new();
     while !unread.is_empty() {
-        let chunks = try_join_all(unread.drain(..).map(|range| read(store, range, limit))).await?;
+        let ranges = mem::take(&mut unread);
+        let chunks = match try_join_all(ranges.iter().map(|range| read(store, range.clone(), limit))).await {
+            // If the same ranges are too large again, they start with a queue that fits in no response.
+            Err(error) if error.has_marker::<TooLarge>() && ranges != too_large => {
+                too_large.clone_from(&ranges);
+                unread = ranges;
+                limit = FEW_KEYS;
+                continue;
+            }
+            chunks => chunks?,
+        };
         for mut chunk in chunks {
             found.append(&mut chunk.locks);
             unread.extend(chunk.unread);
@@ -70,6 +86,7 @@ async fn first_locks(store: &Store, mut unread: Vec<KeyRange>) -> Result<BTreeMa
         }
         // Double the limit, so that even long queues and unrelated data need only a few round trips.
         limit *= 2;
+        report_progress();
     }
     Ok(found)
 }

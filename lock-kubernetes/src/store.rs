@@ -5,7 +5,11 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use hyper::Method;
-use lock_core::{Error, ErrorKind, Finding, Notice, ResolvedOptions, Result, Timeouts, Watching, async_trait};
+use lock_core::internal::ListingLimits;
+use lock_core::{
+    Error, ErrorKind, Finding, Notice, ResolvedOptions, Result, Timeouts, Watching, async_trait, report_progress,
+};
+use lock_net::TooLarge;
 use lock_record::{
     Durability, Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored, TokenSource,
 };
@@ -55,6 +59,22 @@ impl LeaseStore {
             return Err(response.error().with_rejection_hint(Some(&hint)));
         }
         Ok(response)
+    }
+
+    /// Requests one page of a listing. `token` is empty for the first page. Lowers `page_size` if that many Leases do not
+    /// fit in a response.
+    async fn read_page(&self, kind: Kind, token: &str, page_size: &mut usize) -> Result<Response> {
+        let mut path = format!("{}?labelSelector={KIND_LABEL}%3D{}", self.namespace.leases, kind.as_str());
+        if !token.is_empty() {
+            path += &format!("&continue={}", utf8_percent_encode(token, NON_ALPHANUMERIC));
+        }
+        loop {
+            match self.api.send(&Request::get(format!("{path}&limit={page_size}"))).await {
+                Err(error) if error.has_marker::<TooLarge>() && *page_size > 1 => *page_size = page_size.div_ceil(4),
+                response => return response,
+            }
+            report_progress();
+        }
     }
 
     fn parse(&self, key: Option<&Key>, object: serde_json::Value) -> Result<Stored<Arc<Lease>>> {
@@ -130,13 +150,14 @@ impl Store for LeaseStore {
     }
 
     async fn list(&self, kind: Kind, _: &str) -> Result<(ServerTime, Vec<Stored<Arc<Lease>>>)> {
-        let path =
-            format!("{}?labelSelector={KIND_LABEL}%3D{}&limit={PAGE_SIZE}", self.namespace.leases, kind.as_str());
-        let mut response = self.api.send(&Request::get(&path)).await?;
+        let mut page_size = PAGE_SIZE;
+        let mut response = self.read_page(kind, "", &mut page_size).await?;
         // All pages show the state at the time of the first page.
         let now = response.time();
+        let mut limits = ListingLimits::default();
         let mut records = Vec::new();
         loop {
+            limits.count(response.size)?;
             let mut page = response.into_object("LeaseList")?;
             for item in page["items"].as_array_mut().into_iter().flatten() {
                 records.push(self.parse(None, item.take())?);
@@ -145,8 +166,8 @@ impl Store for LeaseStore {
                 self.namespace.check_exists(&self.api).await?;
                 return Ok((now?, records));
             };
-            let next = utf8_percent_encode(next, NON_ALPHANUMERIC);
-            response = self.api.send(&Request::get(format!("{path}&continue={next}"))).await?;
+            limits.follow(next)?;
+            response = self.read_page(kind, next, &mut page_size).await?;
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use bytes::BytesMut;
 use futures_util::FutureExt;
 use lock_core::{Error, ErrorKind, Result};
-use lock_net::{Stream, TlsClient, io_error, is_tls_failure};
+use lock_net::{Stream, TlsClient, TooLarge, io_error, is_tls_failure};
 use mysql_common::constants::{Command, StatusFlags};
 use mysql_common::io::ParseBuf;
 use mysql_common::proto::codec::PacketCodec;
@@ -46,7 +46,7 @@ pub(crate) struct Connection {
 impl Connection {
     pub(crate) fn new(stream: Stream) -> Self {
         Self {
-            stream,
+            stream: stream.with_response_limit(),
             codec: PacketCodec::default(),
             input: BytesMut::with_capacity(8192),
             is_sending: false,
@@ -93,8 +93,9 @@ impl Connection {
     }
 
     fn failure(&self, error: std::io::Error) -> Error {
-        let tls_failure = self.stream.status().failure().filter(is_tls_failure);
-        tls_failure.unwrap_or_else(|| io_error(error)).with_possible_effect()
+        let is_precise = |failure: &Error| is_tls_failure(failure) || failure.has_marker::<TooLarge>();
+        let failure = self.stream.status().failure().filter(is_precise);
+        failure.unwrap_or_else(|| io_error(error)).with_possible_effect()
     }
 
     /// Submits statements. With batching, they are sent now in one request. Otherwise, each is sent when its response

@@ -1,10 +1,16 @@
 //! The stored format, and the statements. Values are hexadecimal literals, which no SQL mode or character set affects.
-use lock_record::{Key, Kind, Record, ServerTime};
+use lock_record::{Key, Kind, MAX_RECORD_BYTES, Record, ServerTime};
 
 pub(crate) const TABLE: &str = "fencelock_records";
 
 /// The most rows that one statement reads or deletes.
 pub(crate) const PAGE: usize = 256;
+
+/// The size above which a page omits a record, so that every page fits in a response.
+const PAGED_RECORD_BYTES: usize = 64 << 10;
+
+/// What a statement returns in place of a record that is too large. It is not a valid record.
+pub(crate) const OMITTED: &str = "-";
 
 /// The server's time in microseconds. `UNIX_TIMESTAMP(NOW(6))` would be ambiguous in the hour that repeats at the end
 /// of daylight saving time.
@@ -36,6 +42,11 @@ fn has_key(key: &Key) -> String {
     format!("kind = '{}' AND name = {}", key.kind.as_str(), literal(key.name.as_str()))
 }
 
+/// Returns an expression for the record, or for [`OMITTED`] if it has more than `limit` bytes.
+fn record_up_to(limit: usize) -> String {
+    format!("IF(LENGTH(record) > {limit}, {}, record)", literal(OMITTED))
+}
+
 pub(crate) fn create(table: &str) -> String {
     format!(
         "CREATE TABLE IF NOT EXISTS {table} (
@@ -64,7 +75,8 @@ pub(crate) fn grant(table: &str, user: &str, host: &str) -> String {
 pub(crate) fn read(key: Option<&Key>) -> String {
     match key {
         Some(key) => {
-            format!("SELECT {NOW}, {IS_WRITABLE}, MAX(version), MAX(record) FROM {TABLE} WHERE {}", has_key(key))
+            let record = record_up_to(MAX_RECORD_BYTES);
+            format!("SELECT {NOW}, {IS_WRITABLE}, MAX(version), MAX({record}) FROM {TABLE} WHERE {}", has_key(key))
         }
         None => format!("SELECT {NOW}, {IS_WRITABLE}, NULL, NULL"),
     }
@@ -112,8 +124,9 @@ pub(crate) fn replicable(statement: &str) -> String {
 
 fn select(kind: Kind, condition: &str) -> String {
     let kind = kind.as_str();
+    let record = record_up_to(PAGED_RECORD_BYTES);
     format!(
-        "SELECT name, version, record FROM {TABLE} WHERE kind = '{kind}' AND {condition} ORDER BY name LIMIT {PAGE}"
+        "SELECT name, version, {record} FROM {TABLE} WHERE kind = '{kind}' AND {condition} ORDER BY name LIMIT {PAGE}"
     )
 }
 

@@ -3,6 +3,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::stream::BoxStream;
+use lock_core::internal::ListingLimits;
 use lock_core::{Finding, Result, Timeouts, Watching, async_trait};
 use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
 
@@ -11,7 +12,7 @@ use crate::dial::Dialer;
 use crate::error::is_conflict;
 use crate::pool::MAX_STATEMENTS;
 use crate::pool::Pool;
-use crate::table::{Table, Version, decode};
+use crate::table::{Table, Version};
 use crate::watch::Watches;
 use crate::{preflight, sql};
 
@@ -78,14 +79,20 @@ impl Store for TableStore {
     async fn list(&self, kind: Kind, prefix: &str) -> Result<(ServerTime, Vec<Stored<Version>>)> {
         let now = self.table.read(None).await?.now;
         let mut records = Vec::new();
+        let mut limits = ListingLimits::default();
         let mut after = Vec::new();
         loop {
             let rows = self.table.select(&sql::list(kind, prefix, &after, now)).await?;
-            records.extend(rows.iter().map(|[name, version, record]| decode(name, version.clone(), record)));
+            for row in &rows {
+                let Some(stored) = self.table.decode_row(kind, row).await? else { continue };
+                limits.count(stored.record.as_ref().map_or(0, |record| record.encode().len()))?;
+                records.push(stored);
+            }
             if rows.len() < sql::PAGE {
                 return Ok((now, records));
             }
             let [last_name, ..] = &rows[sql::PAGE - 1];
+            limits.follow(last_name)?;
             after.clone_from(last_name);
         }
     }

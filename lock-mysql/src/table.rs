@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use lock_core::{Error, Result};
-use lock_record::{InvalidRecord, Key, Record, ServerTime, Snapshot, Stored};
+use lock_core::{Error, LockName, Result};
+use lock_record::{InvalidRecord, Key, Kind, Record, ServerTime, Snapshot, Stored};
 
 use crate::error::{NO_SUCH_TABLE, code, invalid_response, read_only};
 use crate::pool::Pool;
@@ -45,6 +45,18 @@ impl Table {
         Ok(Snapshot::new(ServerTime::from_micros(now), stored))
     }
 
+    /// Decodes a row of a page. If the page has omitted the record, reads it separately. Returns `None` if it no longer
+    /// exists then.
+    pub(crate) async fn decode_row(&self, kind: Kind, row: &[Vec<u8>; 3]) -> Result<Option<Stored<Version>>> {
+        let [name, version, record] = row;
+        if record == sql::OMITTED.as_bytes()
+            && let Ok(name) = LockName::new(String::from_utf8_lossy(name))
+        {
+            return Ok(self.read(Some(&kind.key(&name))).await?.stored);
+        }
+        Ok(Some(decode(name, version.clone(), record)))
+    }
+
     /// Runs a write, and returns the number of changed rows.
     ///
     /// If the write fails because the table is missing, creates the table and retries. The table is not created in
@@ -73,7 +85,7 @@ impl Table {
     }
 }
 
-pub(crate) fn decode(name: &[u8], version: Version, record: &[u8]) -> Stored<Version> {
+fn decode(name: &[u8], version: Version, record: &[u8]) -> Stored<Version> {
     Stored::new(version, decode_record(name, record))
 }
 

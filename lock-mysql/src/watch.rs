@@ -6,12 +6,12 @@ use std::time::Duration;
 use futures_util::stream::{BoxStream, StreamExt, unfold};
 use lock_core::LockName;
 use lock_core::internal::lock;
-use lock_record::Stored;
+use lock_record::{Kind, Stored};
 use tokio::sync::watch::Sender;
 use tokio::time::sleep;
 
 use crate::sql::{self, KnownVersion};
-use crate::table::{Table, Version, decode};
+use crate::table::{Table, Version};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const ERROR_BACKOFF: Duration = Duration::from_secs(1);
@@ -41,13 +41,17 @@ impl Watches {
         sleep(POLL_INTERVAL).await;
         while let Some(known) = self.known_versions() {
             for page in known.chunks(sql::PAGE) {
-                let Ok(rows) = table.select(&sql::changed(page)).await else {
+                let Ok(rows) = table.select::<3>(&sql::changed(page)).await else {
                     sleep(ERROR_BACKOFF).await;
                     break;
                 };
-                for [name, version, record] in rows {
-                    if let Some(latest) = lock(&self.0).get(&name) {
-                        latest.send_replace(Some(decode(&name, version, &record)));
+                for row in &rows {
+                    let [name, ..] = row;
+                    // After an error, the known version stays the same, so the next poll selects the row again.
+                    if let Ok(Some(stored)) = table.decode_row(Kind::Lock, row).await
+                        && let Some(latest) = lock(&self.0).get(name)
+                    {
+                        latest.send_replace(Some(stored));
                     }
                 }
                 sleep(POLL_INTERVAL).await;

@@ -17,6 +17,19 @@ pub fn io_error(error: io::Error) -> Error {
     if is_missing { error.lasting() } else { error }
 }
 
+/// The limit for a response of Redis, etcd, PostgreSQL or MySQL, in MiB.
+pub const MAX_RESPONSE_MIB: usize = 32;
+
+/// Marks the error of [`response_too_large`].
+#[derive(Debug)]
+pub struct TooLarge;
+
+/// Returns the error for a response that exceeds its limit.
+pub fn response_too_large(kind: ErrorKind, limit_mib: usize) -> Error {
+    let message = format!("response too large: the limit is {limit_mib} MiB; check that the address is the service's");
+    Error::new(kind, message).lasting().with_marker::<TooLarge>()
+}
+
 /// Returns whether nothing listens at the address.
 pub fn is_connection_refused(error: &Error) -> bool {
     source::<io::Error>(error).is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)

@@ -20,7 +20,8 @@ pub use auth::Authenticator;
 pub use credentials::{CredentialSet, Login};
 pub use detour::Detour;
 pub use error::{
-    TlsFault, io_error, is_bad_signature, is_connection_refused, is_connection_reset, is_tls_failure, tls_fault,
+    MAX_RESPONSE_MIB, TlsFault, TooLarge, io_error, is_bad_signature, is_connection_refused, is_connection_reset,
+    is_tls_failure, response_too_large, tls_fault,
 };
 pub use host::RemoteHost;
 pub use last_good::LastGood;

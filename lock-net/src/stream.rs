@@ -11,7 +11,7 @@ use lock_core::{Error, ErrorKind, Result};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use crate::error::io_error;
+use crate::error::{MAX_RESPONSE_MIB, io_error, response_too_large};
 use crate::tls::{ServerCertificate, TlsClient, tls_failure};
 
 trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -26,6 +26,8 @@ pub struct Stream {
     /// Whether the stream is in plain text and has received nothing yet. If the server closes such a stream, the port
     /// may require TLS.
     may_need_tls: bool,
+    has_response_limit: bool,
+    received_since_write: usize,
 }
 
 /// Reports how a [`Stream`] ended.
@@ -39,8 +41,7 @@ pub struct StreamStatus(Arc<Status>);
 #[derive(Debug, Default)]
 struct Status {
     has_received: AtomicBool,
-    /// Set once the stream has ended. The value is an error if TLS has failed, or if the server may have closed the
-    /// stream because it requires TLS. After any other end, the value is `None`.
+    /// Set once the stream has ended. The value is the result of [`StreamStatus::failure`].
     end: OnceLock<Option<Error>>,
 }
 
@@ -55,7 +56,8 @@ impl StreamStatus {
         self.0.end.get().is_some()
     }
 
-    /// Returns an error if TLS has failed, or if the server may have closed the stream because it requires TLS.
+    /// Returns an error if TLS has failed, if a response was too large, or if the server may have closed the stream
+    /// because it requires TLS.
     pub fn failure(&self) -> Option<Error> {
         self.0.end.get()?.clone()
     }
@@ -71,6 +73,11 @@ impl StreamStatus {
 }
 
 impl Stream {
+    fn new(io: Box<dyn Io>, addresses: Option<[SocketAddr; 2]>, may_need_tls: bool) -> Self {
+        let status = StreamStatus::default();
+        Self { io, status, addresses, may_need_tls, has_response_limit: false, received_since_write: 0 }
+    }
+
     /// Connects to one address.
     ///
     /// # Errors
@@ -85,7 +92,7 @@ impl Stream {
             Some(tls) => Box::new(tls.handshake(tcp).await?),
             None => Box::new(tcp),
         };
-        Ok(Self { io, status: StreamStatus::default(), addresses, may_need_tls: tls.is_none() })
+        Ok(Self::new(io, addresses, tls.is_none()))
     }
 
     /// Connects to a Unix socket.
@@ -96,13 +103,19 @@ impl Stream {
     pub async fn connect_unix(path: &Path) -> Result<Self> {
         #[cfg(unix)]
         return match tokio::net::UnixStream::connect(path).await {
-            Ok(socket) => {
-                Ok(Self { io: Box::new(socket), status: StreamStatus::default(), addresses: None, may_need_tls: false })
-            }
+            Ok(socket) => Ok(Self::new(Box::new(socket), None, false)),
             Err(error) => Err(io_error(error)),
         };
         #[cfg(not(unix))]
         Err(Error::new(ErrorKind::InvalidConfig, format!("cannot use {}: Unix sockets require Unix", path.display())))
+    }
+
+    /// Makes the stream fail if more than [`MAX_RESPONSE_MIB`] arrive between two writes. A client crate buffers a whole
+    /// response before the backend sees it, however long the server says that it is.
+    #[must_use]
+    pub fn with_response_limit(mut self) -> Self {
+        self.has_response_limit = true;
+        self
     }
 
     /// Starts TLS on an open connection, for a protocol that negotiates it in plain text.
@@ -148,9 +161,15 @@ impl Drop for Stream {
 
 impl AsyncRead for Stream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if self.has_response_limit && self.received_since_write > MAX_RESPONSE_MIB << 20 {
+            let error = response_too_large(ErrorKind::Unavailable, MAX_RESPONSE_MIB);
+            self.status.record_end(|| Some(error.clone()));
+            return Poll::Ready(Err(io::Error::other(error)));
+        }
         let filled_before = buf.filled().len();
         let result = ready!(Pin::new(&mut self.io).poll_read(cx, buf));
         if buf.filled().len() > filled_before {
+            self.received_since_write = self.received_since_write.saturating_add(buf.filled().len() - filled_before);
             self.may_need_tls = false;
             self.status.record_data();
         } else if self.may_need_tls {
@@ -166,6 +185,7 @@ impl AsyncRead for Stream {
 impl AsyncWrite for Stream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let result = ready!(Pin::new(&mut self.io).poll_write(cx, buf));
+        self.received_since_write = 0;
         self.finish_write(cx, result)
     }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use lock_core::{Error, ErrorKind, Result};
-use lock_net::StreamStatus;
+use lock_net::{StreamStatus, TooLarge};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use tokio_postgres::{AsyncMessage, Client, Notification, Row};
@@ -105,7 +105,10 @@ impl Connection {
         if is_unreplicated {
             return Err(Error::new(ErrorKind::Unavailable, "no synchronous standby has confirmed the commit"));
         }
-        result.map_err(classify)
+        // tokio-postgres reports any failure of the stream as a closed connection.
+        result.map_err(|error| {
+            self.status.failure().filter(Error::has_marker::<TooLarge>).unwrap_or_else(|| classify(error))
+        })
     }
 
     /// Executes a statement in its prepared form, and prepares it first if necessary.

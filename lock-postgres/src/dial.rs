@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use lock_core::internal::is_plain_role;
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::{
-    Authenticator, ConnectionLog, CredentialSet, Deadline, Login, RemoteHost, SharedTimeouts, Stream, is_bad_signature,
-    is_tls_failure,
+    Authenticator, ConnectionLog, CredentialSet, Deadline, Login, RemoteHost, SharedTimeouts, Stream, TooLarge,
+    is_bad_signature, is_tls_failure,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -197,13 +197,13 @@ impl Dialer {
             return pending().await;
         }
 
-        let stream = socket.connect().await?;
+        let stream = socket.connect().await?.with_response_limit();
         let status = stream.status();
         attempt.pending_logins.add(target, status.clone());
         let addresses = stream.addresses();
         let startup_result = startup.connect_raw(Transport::new(stream), tls).await;
         let (client, io) = startup_result.map_err(|error| match status.failure() {
-            Some(failure) if is_tls_failure(&failure) => failure,
+            Some(failure) if is_tls_failure(&failure) || failure.has_marker::<TooLarge>() => failure,
             _ => classify_startup(error),
         })?;
 

@@ -14,8 +14,9 @@ use crate::statement::Statement;
 
 const PAGE_SIZE: usize = 1000;
 
-const COLUMNS: &str =
-    "name, owner, token, is_shared, about, date_part('epoch', expires_at) - date_part('epoch', clock_timestamp())";
+/// A description that is longer than the limit here can only be from another program.
+const COLUMNS: &str = "name, owner, token, is_shared, substr(about, 1, 4096), \
+                       date_part('epoch', expires_at) - date_part('epoch', clock_timestamp())";
 
 const IS_HELD: &str = "token IS NOT NULL AND expires_at > clock_timestamp()";
 

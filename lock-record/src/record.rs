@@ -16,6 +16,10 @@ const FORMAT: u64 = 1;
 /// deletion, unless the clock is set back by more than this.
 pub(crate) const RETENTION: Duration = Duration::from_secs(15 * 60);
 
+/// The size above which the stores of this project treat a record as damaged, without reading it. The largest record
+/// with the default number of holders has little more than half of this size.
+pub const MAX_RECORD_BYTES: usize = 512 << 10;
+
 /// All that is stored for one lock or watermark.
 // Safety must not depend on an optional field: a client that does not know the field drops it with its next write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::internal::Backoff;
+use lock_core::internal::{Backoff, Lazy};
 use lock_core::{Claim, Error, ErrorKind, Holder, LockName, Mode, Result, Watching};
 use redis::Value;
 use tokio::time::{sleep, timeout};
@@ -17,7 +17,10 @@ use crate::connection::{Connection, STALL_TIMEOUT};
 use crate::error::redis_source;
 use crate::protocol::shared;
 use crate::queue::{ALARM, Position, Queues, TURN, WaiterSubscriptions};
+use crate::script::{Script, script};
 use crate::stored_grant::has_owner;
+
+static OWNER: Lazy<Script> = script!(inspecting: "inspect/owner.lua");
 
 /// The range of the backoff between a holder's attempts to subscribe.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
@@ -111,8 +114,8 @@ async fn has_occurred(queues: &Queues, connection: &Arc<Connection>, claim: &Cla
     if claim.mode == Mode::Shared {
         return shared::check(queues, connection, claim, what).await;
     }
-    let key = connection.keys.lock(&claim.name).to_string();
-    match connection.send(redis::cmd("GET").arg(key), STALL_TIMEOUT).await? {
+    let key = connection.keys.lock(&claim.name);
+    match connection.run(&OWNER, &[&key], &[], STALL_TIMEOUT).await? {
         // The lock is free.
         Value::Nil => Ok(true),
         // A waiter checks whether it already holds the lock, through a grant whose response it has missed.

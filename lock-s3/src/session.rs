@@ -4,7 +4,8 @@ use std::sync::Arc;
 use hyper::body::Bytes;
 use lock_core::{Password, Result, Secret};
 use lock_fence::is_conflict;
-use lock_net::http::Pool;
+use lock_net::http::{DiscardAbove, Pool};
+use lock_record::MAX_RECORD_BYTES;
 use object_store::aws::{AmazonS3, AwsCredential, Checksum};
 use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore};
 use object_store::path::Path;
@@ -99,9 +100,10 @@ impl Session {
         self.options.location.is_amazon()
     }
 
-    /// Returns the object, if it exists.
+    /// Returns the object, if it exists. If it is too large for a record, its content is empty, and thus damaged.
     pub(crate) async fn get(self: Arc<Self>, path: &Path, trace: &Trace) -> Result<Option<Object>> {
-        let options = GetOptions { extensions: trace.extensions(), ..GetOptions::default() };
+        let mut options = GetOptions { extensions: trace.extensions(), ..GetOptions::default() };
+        options.extensions.insert(DiscardAbove(MAX_RECORD_BYTES));
         let mut object = match self.client.get_opts(path, options).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             result => result.map_err(from_store)?,

@@ -3,11 +3,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use lock_core::internal::SharedAttempt;
+use lock_core::internal::{ListingLimits, SharedAttempt};
 use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result, Timeouts, async_trait};
 use lock_net::http::Operation;
 use lock_net::{ConnectionLog, SharedTimeouts};
-use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
+use lock_record::{
+    Key, Kind, MAX_RECORD_BYTES, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored,
+};
 use object_store::path::Path;
 
 use crate::config::S3Config;
@@ -138,17 +140,23 @@ impl Store for BucketStore {
         let prefix = layout::key_prefix(root, kind, prefix);
         let trace = Trace::default();
         let mut records = Vec::new();
+        let mut limits = ListingLimits::default();
         let mut page_token = None;
         loop {
             let mut page =
                 self.call(Operation::Other, |session| session.list(&prefix, page_token.clone(), &trace)).await?;
             page.result.objects.retain(|object| layout::needs_read(root, kind, object));
+            for object in &page.result.objects {
+                let is_read_whole = object.size <= MAX_RECORD_BYTES as u64;
+                limits.count(if is_read_whole { object.size as usize } else { 0 })?;
+            }
             let reads = stream::iter(page.result.objects).map(|object| self.get(kind, object.location));
             let snapshots: Vec<_> = reads.buffer_unordered(CONCURRENT_READS).try_collect().await?;
             records.extend(snapshots.into_iter().filter_map(|snapshot| snapshot.stored));
             page_token = page.page_token.filter(|token| !token.is_empty());
-            if page_token.is_none() {
-                return Ok((trace.time()?, records));
+            match &page_token {
+                Some(token) => limits.follow(token)?,
+                None => return Ok((trace.time()?, records)),
             }
         }
     }

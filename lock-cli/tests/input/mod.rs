@@ -1,13 +1,18 @@
 //! lockctl with pasted URLs, saved files and foreign stored data. Every run has 1 GB of address space.
 
+mod command;
 mod environment;
 mod files;
+mod mock;
+mod oversized;
 mod records;
+mod responses;
 mod secrets;
+mod text;
 mod urls;
 
 use lock_lab::{Extra, POSTGRES, REDIS, tests};
-use lock_matrix::Kind::{self, File, Redis, RedisCluster};
+use lock_matrix::Kind::{self, Etcd, File, Kubernetes, MySql, Redis, RedisCluster};
 use lock_matrix::{Tests, calls};
 
 use crate::compat::{IN_064B90E, IN_B632B36B};
@@ -24,12 +29,21 @@ pub(crate) fn register(tests: &mut Tests) {
         files::a_misplaced_or_misspelled_field_causes_a_warning,
         secrets::an_ordinary_mistake_is_not_masked,
         records::names_are_readable_in_any_script,
+        command::a_variable_that_is_too_long_is_refused,
+        command::an_environment_that_is_too_large_is_refused,
+        responses::an_endless_response_is_refused,
+        responses::a_listing_that_repeats_a_page_ends,
+        responses::a_credential_program_may_log_up_to_a_limit,
+        text::a_suggested_name_or_path_can_be_pasted,
+        text::the_metrics_file_has_the_exact_name,
+        text::a_servers_error_cannot_reorder_the_terminal,
     ];
     let on_redis = tests![
         secrets::a_planted_secret_never_appears_in_output,
         records::a_timestamp_in_microseconds_is_unknown,
         records::controls_are_escaped_in_json,
         records::a_huge_value_is_truncated,
+        text::a_suggested_name_from_the_server_can_be_pasted,
     ];
     let on_postgres = tests![
         urls::postgres_urls_reach_the_same_lock_or_are_refused,
@@ -43,6 +57,7 @@ pub(crate) fn register(tests: &mut Tests) {
     ];
     tests.add(None, local);
     tests.add(None, Extra::SLOW.tests(tests![files::oversized_input_is_refused_with_a_short_message]));
+    tests.add(None, Extra::SLOW.tests(tests![responses::json_just_below_the_limit_fits_in_memory]));
     tests.add(None, calls![environment::only_inherited_requirements_are_dropped(Current)]);
     tests.add(None, Extra::RELEASES.tests(with_releases));
     tests.add(Some(REDIS), on_redis);
@@ -52,6 +67,11 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_each(urls::surrounding_whitespace_is_ignored).in_ci(&[File, Redis]);
     tests.on_each(urls::reach_the_same_lock_or_are_refused).only(IN_064B90E).in_ci(Kind::FAST);
     tests.on_each(urls::literal_forms_reach_the_old_locks).only(IN_064B90E).in_group(Extra::RELEASES);
+    tests.on_each(oversized::one_record_breaks_no_listing_and_can_be_released).in_ci(&[File, Redis, MySql]);
+    tests
+        .on_each(oversized::large_neighbours_do_not_hide_a_lock)
+        .only(&[Redis, Etcd, MySql, Kubernetes])
+        .in_ci(&[Etcd]);
     tests
         .on_each(records::never_cause_a_panic)
         .only(IN_B632B36B)

@@ -11,7 +11,7 @@ use std::sync::{Arc, Once};
 use etcd_client::{Client, KvClient};
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
-use lock_net::{Login, StreamStatus};
+use lock_net::{Login, MAX_RESPONSE_MIB, StreamStatus};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
@@ -76,10 +76,10 @@ impl Connection {
         !self.watches.has_ended() && !self.status.is_closed()
     }
 
-    /// Returns a client without a limit on the size of a response. A read can return any number of keys, and those can
-    /// include unrelated data of any size.
+    /// Returns a client that accepts larger responses than tonic does by default. A read can return a long queue, and
+    /// unrelated data.
     pub(crate) fn kv(&self) -> KvClient {
-        self.client.kv_client().max_decoding_message_size(usize::MAX)
+        self.client.kv_client().max_decoding_message_size(MAX_RESPONSE_MIB << 20)
     }
 
     /// Renews the leases with these IDs, and returns the IDs of those that still exist.

@@ -38,7 +38,7 @@ impl ExternalClient {
     }
 
     pub(super) async fn send(&self, request: &Request, timeouts: &SharedTimeouts) -> Result<Response> {
-        let exchange = async { read_response(self.start(request)?.await?).await };
+        let exchange = async { read_response(self.start(request)?.await?, None).await };
         let mut response = Response::from(within(timeouts.response(), exchange).await?);
         // By default, kube resends a request after 429, 503 and 504. So whatever the response to a write is, an earlier
         // copy of that write may have taken effect.

@@ -12,6 +12,9 @@ use serde_json::Value;
 /// How much of the server's own message an error includes.
 const MAX_DETAIL_LENGTH: usize = 500;
 
+/// A parsed object needs 600 bytes or more, however short its text is. A page of Leases has a few thousand objects.
+const MAX_OBJECTS: usize = 100_000;
+
 /// The body of a watch.
 pub(crate) type StreamedBody = UnsyncBoxBody<Bytes, Error>;
 
@@ -55,6 +58,8 @@ impl Request {
 pub(crate) struct Response {
     pub(crate) status: StatusCode,
     headers: HeaderMap,
+    /// The size of the body in bytes.
+    pub(crate) size: usize,
     /// The parsed body, or null if the body is not JSON.
     pub(super) body: Value,
     /// Whether an earlier copy of the request may have taken effect.
@@ -64,9 +69,31 @@ pub(crate) struct Response {
 impl From<hyper::Response<Bytes>> for Response {
     fn from(response: hyper::Response<Bytes>) -> Self {
         let (head, body) = response.into_parts();
-        let body = serde_json::from_slice(&body).unwrap_or_default();
-        Self { status: head.status, headers: head.headers, body, may_follow_effect: false }
+        let size = body.len();
+        let body = parse(&body).unwrap_or_default();
+        Self { status: head.status, headers: head.headers, size, body, may_follow_effect: false }
     }
+}
+
+/// Parses JSON, unless it has more objects than any response of an API server.
+fn parse(body: &[u8]) -> Option<Value> {
+    if count_objects(body) > MAX_OBJECTS { None } else { serde_json::from_slice(body).ok() }
+}
+
+/// Counts the objects in a JSON text. An empty one does not count, since it needs no memory.
+fn count_objects(json: &[u8]) -> usize {
+    let mut count = 0;
+    let mut is_in_string = false;
+    let mut bytes = json.iter().peekable();
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_in_string = !is_in_string,
+            b'{' if !is_in_string && bytes.peek() != Some(&&b'}') => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 impl Response {
@@ -146,5 +173,15 @@ impl Response {
             408 | 409 | 500.. => (ErrorKind::Unavailable, "the API server is unavailable"),
             _ => (ErrorKind::Denied, "the API server denied the request"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn braces_in_a_string_are_no_objects() {
+        assert_eq!(count_objects(br#"{"name": "{{\"{a\\", "empty": {}, "items": [{"a": 1}]}"#), 2);
     }
 }

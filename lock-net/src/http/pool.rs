@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_LENGTH, HOST, HeaderValue, USER_AGENT};
@@ -14,6 +14,7 @@ use lock_core::internal::{lock, with_causes};
 use lock_core::{Error, ErrorKind, Result, report_progress};
 use tokio::time::timeout;
 
+use super::body::{Discarded, read_response};
 use super::endpoint::Endpoint;
 use super::overlap::{Body, Overlap};
 use super::proxy::Proxy;
@@ -23,10 +24,6 @@ use crate::race::first_success;
 use crate::stream::{Stream, StreamStatus};
 use crate::timeouts::{Deadline, SharedTimeouts};
 use crate::tls::TlsClient;
-
-/// The maximum size of a response body. It is large enough for a page of Kubernetes Lease objects, even if each object
-/// has the maximum size.
-const MAX_RESPONSE_BYTES: usize = 128 << 20;
 
 /// How long a read waits on an old connection before it is also sent on a new one.
 const HEDGE_DELAY: Duration = Duration::from_secs(1);
@@ -248,13 +245,15 @@ impl Pool {
             limit += self.timeouts.get().connect_timeout;
         }
         within(limit, async {
-            let mut response = read_response(self.start(&mut connection, request).await?).await?;
+            let response = self.start(&mut connection, request).await?;
+            let mut response = read_response(response, request.extensions().get().copied()).await?;
             if connection.is_proxied {
                 response.extensions_mut().insert(Proxied);
             }
             // MinIO closes the connection after a response with the status 412, without announcing that it will.
-            let is_reusable =
-                response.status() != StatusCode::PRECONDITION_FAILED && connection.sender.ready().await.is_ok();
+            let is_reusable = response.status() != StatusCode::PRECONDITION_FAILED
+                && response.extensions().get::<Discarded>().is_none()
+                && connection.sender.ready().await.is_ok();
             let reusable = if is_reusable { Some(connection) } else { None };
             Ok(Exchanged { response, reusable })
         })
@@ -284,20 +283,6 @@ impl Pool {
             cause.with_possible_effect()
         })
     }
-}
-
-/// Reads the whole body, up to a size limit.
-///
-/// # Errors
-///
-/// `Unavailable` if the body is incomplete or too large.
-pub async fn read_response<B>(response: Response<B>) -> Result<Response<Bytes>>
-where
-    B: hyper::body::Body<Error: Into<Box<dyn std::error::Error + Send + Sync>>>,
-{
-    let (head, body) = response.into_parts();
-    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| unavailable(&*error))?;
-    Ok(Response::from_parts(head, body.to_bytes()))
 }
 
 /// Limits the time of a request.

@@ -170,7 +170,7 @@ impl Dialer {
         match (&self.target, address) {
             (Target::Tcp(host, tls), Some(address)) => {
                 let tls = credentials.tls.load(tls.as_ref(), &host.address().host).await?;
-                handshake.pubsub(Stream::connect(address, tls.as_ref()).await?).await
+                handshake.pubsub(Stream::connect(address, tls.as_ref()).await?.with_response_limit()).await
             }
             (Target::Unix(path), _) => handshake.pubsub(connect_unix(path).await?).await,
             _ => Err(Error::new(ErrorKind::Unexpected, "the connection has no address")),
@@ -254,7 +254,7 @@ impl Dialer {
     }
 
     async fn connect(&self, address: SocketAddr, tls: Option<&TlsClient>, login: Option<&Login>) -> Result<Wire> {
-        let stream = Stream::connect(address, tls).await?;
+        let stream = Stream::connect(address, tls).await?.with_response_limit();
         let status = stream.status();
         let mut wire = Handshake { status: Some(&status), ..self.handshake(login) }.wire(stream).await?;
         wire.address = Some(address);
@@ -277,8 +277,8 @@ impl Dialer {
 }
 
 #[cfg(unix)]
-async fn connect_unix(path: &Path) -> Result<tokio::net::UnixStream> {
-    tokio::net::UnixStream::connect(path).await.map_err(lock_net::io_error)
+async fn connect_unix(path: &Path) -> Result<Stream> {
+    Ok(Stream::connect_unix(path).await?.with_response_limit())
 }
 
 #[cfg(not(unix))]

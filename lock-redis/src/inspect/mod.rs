@@ -20,6 +20,9 @@ static HOLDERS: Lazy<Script> =
     script!(inspecting: "../require_primary.lua", "../protocol/shared/readers.lua", "holders.lua");
 static WAITERS: Lazy<Script> = script!("waiters.lua");
 
+/// How much of each value a listing reads. A grant is shorter, and the values of one step have to fit in a response.
+const LISTED_VALUE_BYTES: usize = 4096;
+
 pub(crate) async fn grant(connection: &Arc<Connection>, name: &LockName) -> Result<Option<StoredGrant>> {
     let key = connection.keys.lock(name);
     let stored = StoredGrant::from_response(connection.run(&GRANTS, &[&key], &[], STALL_TIMEOUT).await?)?;
@@ -70,7 +73,10 @@ pub(crate) async fn list(connection: &Arc<Connection>, name_prefix: &str) -> Res
     while let Some(keys) = scan.next().await? {
         let names = keys.iter().filter_map(|key| connection.keys.name(key)).collect::<Vec<_>>();
         let batches = try_join_all(names.chunks(batch_size).map(|names| grants(connection, names))).await?;
-        found.extend(batches.into_iter().flatten());
+        for (name, stored) in batches.into_iter().flatten() {
+            scan.limits.count(name.as_str().len() + stored.value.len())?;
+            found.insert(name, stored);
+        }
         report_progress();
     }
     Ok(found.into_iter().collect())
@@ -82,8 +88,9 @@ async fn grants(connection: &Arc<Connection>, names: &[LockName]) -> Result<Vec<
     let keys = keys.iter().map(|key| key as Word<'_>).collect::<Vec<_>>();
     // With RESP2, SCAN does not filter by type, so some of the keys might not be strings. MGET skips such a key,
     // whereas the script's default, GET, would fail.
-    let args: &[Word<'_>] = if connection.config().uses_resp2() { &[&"MGET"] } else { &[] };
-    let mut response = values(connection.run(&GRANTS, &keys, args, STALL_TIMEOUT).await?)?.into_iter();
+    let command = if connection.config().uses_resp2() { "MGET" } else { "GET" };
+    let args: [Word<'_>; 2] = [&command, &LISTED_VALUE_BYTES];
+    let mut response = values(connection.run(&GRANTS, &keys, &args, STALL_TIMEOUT).await?)?.into_iter();
     let mut held = Vec::new();
     for name in names {
         if let Some(stored) = StoredGrant::read(&mut response) {

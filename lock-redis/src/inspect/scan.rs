@@ -1,7 +1,7 @@
 //! Iterates over the string keys of one primary. A scan fails if the server might be missing some of the keys.
 use std::sync::Arc;
 
-use lock_core::internal::Lazy;
+use lock_core::internal::{Lazy, ListingLimits};
 use lock_core::{Error, ErrorKind, Result, report_progress};
 
 use crate::connection::{Connection, STALL_TIMEOUT, role};
@@ -20,11 +20,13 @@ pub(crate) struct Scan<'a> {
     pattern: String,
     /// `None` after the last step.
     cursor: Option<String>,
+    /// The caller counts what it keeps of the keys.
+    pub(crate) limits: ListingLimits,
 }
 
 impl<'a> Scan<'a> {
     pub(crate) async fn start(connection: &'a Arc<Connection>, pattern: String) -> Result<Self> {
-        let scan = Self { connection, pattern, cursor: Some("0".to_owned()) };
+        let scan = Self { connection, pattern, cursor: Some("0".to_owned()), limits: ListingLimits::default() };
         scan.check_has_all_keys().await?;
         Ok(scan)
     }
@@ -45,6 +47,7 @@ impl<'a> Scan<'a> {
         let response = response.map_err(|error| self.connection.explain(error, &self.pattern))?;
         report_progress();
         let (cursor, keys): (String, _) = redis::from_redis_value(response).map_err(|error| classify(error.into()))?;
+        self.limits.follow(&cursor)?;
         self.cursor = if cursor == "0" { None } else { Some(cursor) };
         Ok(Some(keys))
     }

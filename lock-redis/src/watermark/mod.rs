@@ -37,7 +37,10 @@ pub(crate) async fn list(connection: &Arc<Connection>) -> Result<Vec<LockName>> 
     let mut scan = Scan::start(connection, connection.keys.watermark_pattern()).await?;
     let mut names = Vec::new();
     while let Some(keys) = scan.next().await? {
-        names.extend(keys.iter().filter_map(|key| connection.keys.watermark_name(key)));
+        for name in keys.iter().filter_map(|key| connection.keys.watermark_name(key)) {
+            scan.limits.count(name.as_str().len())?;
+            names.push(name);
+        }
     }
     Ok(names)
 }
