@@ -11,6 +11,7 @@ pub use crate::base::{
     visible, with_causes,
 };
 pub use crate::client::block_on;
+pub use crate::lease::first_loss;
 pub use crate::lifecycle::schedule::{
     MIN_EXTENSION_INTERVAL, extension_backoff, max_last_pause, max_pause, renewal_interval, resend_limit,
     retry_interval, stop_margin, tolerated_outage, ttl_for_outage,

@@ -1,11 +1,12 @@
 //! The locks under which a command runs.
-use futures_util::future::{join_all, select_all};
+use futures_util::future::join_all;
+use lock_core::internal::first_loss;
 use lock_core::{BootTime, Clock, LockGuard, LockName, LockSet, LossReason, Permit, Release};
 
 use crate::exit::log_message;
 
 pub(crate) struct Held {
-    /// Never empty.
+    /// Sorted by name, and never empty.
     guards: Vec<LockGuard>,
     slot: Option<usize>,
 }
@@ -26,6 +27,11 @@ impl Held {
         &self.guards
     }
 
+    pub(crate) fn guard(&self, name: &str) -> Option<&LockGuard> {
+        let index = self.guards.binary_search_by_key(&name, |guard| guard.name().as_str()).ok()?;
+        Some(&self.guards[index])
+    }
+
     pub(crate) fn first(&self) -> &LockGuard {
         &self.guards[0]
     }
@@ -38,7 +44,8 @@ impl Held {
 
     /// Resolves when any lock is lost.
     pub(crate) async fn lost(&self) -> (LockName, LossReason) {
-        let (reason, index, _) = select_all(self.guards.iter().map(LockGuard::lost)).await;
+        let leases = Vec::from_iter(self.guards.iter().map(LockGuard::lease));
+        let (index, reason) = first_loss(&leases).await;
         (self.guards[index].name().clone(), reason)
     }
 

@@ -1,4 +1,5 @@
 //! What `lockctl run` acquires: a lock, a set of locks, a permit of a semaphore, or the lock of a periodic job.
+use std::collections::HashSet;
 use std::time::Duration;
 
 use lock_core::internal::quoted;
@@ -116,11 +117,11 @@ impl Target {
         let count = if matches!(self, Self::Semaphore(_)) { 1 } else { usize::MAX };
         // A reader does not conflict with another reader. It explains the contention only if the target is a single
         // lock, since otherwise a different lock may be the cause.
-        let is_relevant = |holder: &Holder| self.conflicts_with(holder.mode) || matches!(self, Self::Lock(_));
+        let is_single = matches!(self, Self::Lock(_));
         for lock in self.locks().into_iter().take(count) {
             if let Some(holder) = lock.inspect().await?
                 && !is_this_process(&holder)
-                && is_relevant(&holder)
+                && (is_single || lock.mode().conflicts_with(holder.mode))
             {
                 return Ok(Some(self.obstacle(&lock, holder).await));
             }
@@ -180,6 +181,7 @@ impl Target {
     /// Finds a part of the target that is held by one of `owners`, a space-separated list. Returns a description of
     /// that part, and the mode in which it is held. A semaphore counts only if the owners hold all of its permits.
     pub(crate) async fn held_by(&self, owners: &str) -> Option<(String, Mode)> {
+        let owners = &HashSet::from_iter(owners.split(' '));
         if matches!(self, Self::Semaphore(_)) {
             for slot in self.locks() {
                 // `?` returns `None` at the first permit that none of the owners holds.
@@ -210,11 +212,11 @@ impl Target {
     }
 }
 
-/// Returns a holder of `lock` that is one of the space-separated `owners`.
-async fn holder_among(lock: &Lock, owners: &str) -> Option<Holder> {
+/// Returns a holder of `lock` that is one of `owners`.
+async fn holder_among(lock: &Lock, owners: &HashSet<&str>) -> Option<Holder> {
     // If the request fails, the acquisition will report the error.
     let holders = lock.holders().await.unwrap_or_default();
-    holders.into_iter().find(|holder| owners.split(' ').any(|owner| owner == holder.owner))
+    holders.into_iter().find(|holder| owners.contains(holder.owner.as_str()))
 }
 
 fn is_this_process(holder: &Holder) -> bool {

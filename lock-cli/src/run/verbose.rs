@@ -1,4 +1,5 @@
 //! What `lockctl run -v` reports about its locks.
+use std::collections::HashSet;
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
@@ -38,6 +39,7 @@ impl Steps {
     /// Reports the locks whose release the service has confirmed.
     pub(crate) fn released(&mut self, unreleased: &[LockName]) {
         let held_for = self.end_step();
+        let unreleased: HashSet<_> = unreleased.iter().collect();
         for name in self.acquired.iter().filter(|name| !unreleased.contains(name)) {
             log_step(|| format!("released lock {name:?} after {held_for:.3} s"));
         }

@@ -8,6 +8,7 @@ use std::{slice, thread};
 
 use futures_util::FutureExt;
 
+use crate::lease::first_loss;
 use crate::{Error, Lease, Lock, LockGuard, LossReason, Result};
 
 impl Lock {
@@ -96,10 +97,11 @@ pub(super) async fn until_lost<B: Future>(
     body: Pin<&mut B>,
 ) -> Result<thread::Result<B::Output>> {
     let mut body = AssertUnwindSafe(body).catch_unwind();
-    let mut losses = Vec::from_iter(guards.iter().map(LockGuard::lost));
-    poll_fn(|cx| match losses.iter_mut().position(|loss| loss.poll_unpin(cx).is_ready()) {
-        Some(index) => Poll::Ready(Err(guards[index].ended_error())),
-        None => body.poll_unpin(cx).map(Ok),
+    let leases = Vec::from_iter(guards.iter().map(LockGuard::lease));
+    let mut loss = pin!(first_loss(&leases));
+    poll_fn(|cx| match loss.poll_unpin(cx) {
+        Poll::Ready((index, _)) => Poll::Ready(Err(guards[index].ended_error())),
+        Poll::Pending => body.poll_unpin(cx).map(Ok),
     })
     .await
 }

@@ -180,6 +180,11 @@ impl Lease {
         }
     }
 
+    /// Returns the time by the clock of the deadline.
+    pub(super) fn now(&self) -> BootTime {
+        self.clock.now()
+    }
+
     /// Returns the longest TTL that an extension may request. This limit applies only to a backend that fixes the TTL
     /// at acquisition.
     pub(crate) fn longest_ttl(&self) -> Duration {

@@ -1,6 +1,7 @@
 //! The lease: the state of one grant, which the holder and its keeper share.
 
 mod commands;
+mod first_loss;
 mod handle;
 mod lifecycle_input;
 mod lost;
@@ -9,6 +10,7 @@ mod state;
 mod validity;
 
 pub(crate) use self::commands::Command;
+pub use self::first_loss::first_loss;
 pub use self::handle::Lease;
 pub(crate) use self::handle::PendingLease;
 pub(crate) use self::lifecycle_input::{CommandKind, HoldOptions, LeaseStatus};

@@ -2,7 +2,7 @@
 use std::collections::{HashMap, HashSet};
 use std::env;
 
-use lock_core::{FencingToken, LockGuard, Mode, OwnerId};
+use lock_core::{FencingToken, Mode, OwnerId};
 
 use crate::nested::{OWNER, Variables};
 use crate::run::args::RunArgs;
@@ -22,11 +22,9 @@ pub(crate) struct Grants {
 
 impl Grants {
     pub(crate) fn of(args: &RunArgs, held: &Held) -> Self {
-        let guards =
-            HashMap::<&str, &LockGuard>::from_iter(held.guards().iter().map(|guard| (guard.name().as_str(), guard)));
         // A permit's guard is named after its slot, so the search by name fails for a semaphore. It then falls back to
         // the first guard, which is the only one.
-        let guard_of = |name: &str| guards.get(name).copied().unwrap_or(held.first());
+        let guard_of = |name: &str| held.guard(name).unwrap_or(held.first());
         let by_name = args.names().map(guard_of).map(|guard| (guard.owner(), guard.token())).collect();
         Self { by_name, mode: guard_of(&args.name).mode(), slot: held.slot() }
     }

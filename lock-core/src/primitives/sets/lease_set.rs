@@ -1,8 +1,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::select_all;
-
+use crate::lease::first_loss;
 use crate::{FencingToken, Lease, LockName, LossReason};
 
 /// A live, read-only view of the leases of a [`LockSet`](crate::LockSet). It does not keep the locks held.
@@ -20,7 +19,8 @@ impl LeaseSet {
 
     /// Returns the fencing token of the lock `name`, or `None` if it is not in the set. Each lock has its own tokens.
     pub fn token(&self, name: &str) -> Option<FencingToken> {
-        self.iter().find(|lease| lease.name().as_str() == name).map(|lease| lease.token())
+        let index = self.leases.binary_search_by_key(&name, |lease| lease.name().as_str()).ok()?;
+        Some(self.leases[index].token())
     }
 
     /// Returns the leases, sorted by name.
@@ -46,9 +46,8 @@ impl LeaseSet {
     /// Dropping the future has no effect.
     pub fn lost(&self) -> impl Future<Output = (LockName, LossReason)> + Send + use<> {
         let leases = Arc::clone(&self.leases);
-        let first_loss = select_all(leases.iter().map(Lease::lost));
         async move {
-            let (reason, index, _) = first_loss.await;
+            let (index, reason) = first_loss(&leases).await;
             (leases[index].name().clone(), reason)
         }
     }

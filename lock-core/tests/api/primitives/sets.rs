@@ -1,7 +1,9 @@
 //! Sets of locks that are acquired together.
 use std::future::pending;
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use lock_core::{ErrorKind, LockClient, LossReason, MultiLock, Op, Release, TestLocks};
 use tokio::time::{Instant, sleep};
 
@@ -133,4 +135,33 @@ async fn the_guards_of_a_set_are_sorted_and_can_be_released_separately() {
     guards.remove(0).finish().await.unwrap();
     let held = client.list("").await.unwrap();
     assert_eq!(Vec::from_iter(held.iter().map(|holder| holder.name.as_str())), ["b"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_member_of_a_large_set_has_its_token_and_is_watched() {
+    let locks = TestLocks::new();
+    let client = locks.client();
+    let set = client.all((0..1000).map(|number| client.lock(format!("orders/{number}")))).await.unwrap();
+    assert!(set.iter().all(|lease| set.token(lease.name().as_str()) == Some(lease.token())));
+    let lost = tokio::spawn(set.lost());
+    set.extend(SECOND * 60).await.unwrap();
+    locks.evict("orders/777").await;
+    let (name, reason) = lost.await.unwrap();
+    assert_eq!((name.as_str(), reason), ("orders/777", LossReason::Gone));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expiry_is_noticed_before_the_keeper_runs_even_after_extensions() {
+    let locks = TestLocks::new();
+    let client = locks.client();
+    let set = client.all([client.lock("a").ttl(SECOND * 600), client.lock("b").ttl(SECOND * 3)]).await.unwrap();
+    let mut lost = pin!(set.lost());
+    for _ in 0..3 {
+        assert_eq!(lost.as_mut().now_or_never(), None);
+        sleep(SECOND * 4).await;
+    }
+    assert_eq!(lost.as_mut().now_or_never(), None);
+    locks.clock().jump(SECOND * 3);
+    let (name, reason) = lost.now_or_never().unwrap();
+    assert_eq!((name.as_str(), reason), ("b", LossReason::Expired));
 }
