@@ -1,3 +1,4 @@
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -260,8 +261,8 @@ impl Lock {
             let mut queue = lock.client.call_backend(async move |backend| backend.queued_claims(&name).await).await?;
             if !queue.is_empty() {
                 // The service's queue can include the current holders, which are not waiters.
-                let holders = lock.holders().await?;
-                queue.retain(|claim| holders.iter().all(|holder| holder.owner != claim.owner));
+                let holders: HashSet<_> = lock.holders().await?.into_iter().map(|holder| holder.owner).collect();
+                queue.retain(|claim| !holders.contains(&claim.owner));
             }
             Ok(queue.into_iter().map(Holder::into_waiter).collect())
         }

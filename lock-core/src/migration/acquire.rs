@@ -15,6 +15,7 @@ use std::time::Duration;
 use futures_util::future::{join, try_join};
 
 use super::claim_state::{ServiceState, State};
+use super::holders::owners;
 use super::pair::{Pair, Side};
 use super::services::{Service, Services};
 use crate::{Attempt, Claim, Contention, Error, ErrorKind, Extension, Grant, Release, Result};
@@ -105,8 +106,9 @@ impl Services {
         let holders = self.new.call(|backend| backend.holders(&claim.name));
         let queue = self.old.call(|backend| backend.queued_claims(&claim.name));
         let Ok((holders, queue)) = try_join(holders, queue).await else { return false };
+        let queued = owners(&queue);
         let mut conflicting = holders.iter().filter(|holder| holder.mode.conflicts_with(claim.mode));
-        conflicting.any(|holder| queue.iter().any(|queued| queued.owner == holder.owner))
+        conflicting.any(|holder| queued.contains(&holder.owner))
     }
 
     /// Chooses the token of a claim that both services have granted, and then confirms both grants by an extension.

@@ -1,5 +1,5 @@
 //! Inspects, lists and force-releases the locks of both services.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use futures_util::FutureExt;
 use futures_util::future::try_join;
@@ -26,11 +26,8 @@ impl Services {
     /// a client joins the new service's queue only after the old service has granted its claim.
     pub(super) async fn queued_claims(&self, name: &LockName) -> Result<Vec<Holder>> {
         let Pair { old, new: mut queue } = self.on_both(|backend| backend.queued_claims(name)).await?;
-        for claim in old {
-            if queue.iter().all(|earlier| earlier.owner != claim.owner) {
-                queue.push(claim);
-            }
-        }
+        let mut seen = owners(&queue);
+        queue.extend(old.into_iter().filter(|claim| seen.insert(claim.owner.clone())));
         for claim in &mut queue {
             self.id.unmark(claim);
         }
@@ -132,15 +129,16 @@ impl Services {
             Side::Old => (old, new),
             Side::New => (new, old),
         };
+        let mut unpaired = owners(&others);
         let mut has_migrating_holder = false;
         for holder in &mut holders {
             let is_marked = self.id.unmark(holder);
-            let is_paired = others.iter().any(|other| other.owner == holder.owner);
-            others.retain(|other| other.owner != holder.owner);
+            let is_paired = unpaired.remove(&holder.owner);
             has_migrating_holder |= is_marked;
             holder.only_on = if is_marked || is_paired { None } else { Some(active.role()) };
             holder.token = holder.token.and_then(|token| record.token(token).ok());
         }
+        others.retain(|other| unpaired.contains(&other.owner));
         for mut other in others {
             let is_marked = self.id.unmark(&mut other);
             if is_marked && has_migrating_holder {
@@ -167,4 +165,8 @@ fn read_listing<T: Listed, F: Future<Output = Result<Page<T>>>>(
     read_page: impl Fn(Option<LockName>) -> F,
 ) -> impl Future<Output = Result<Vec<T>>> {
     read_pages(after.cloned(), move |after| read_page(after).inspect(|_| report_progress()))
+}
+
+pub(super) fn owners(claims: &[Holder]) -> HashSet<String> {
+    claims.iter().map(|claim| claim.owner.clone()).collect()
 }

@@ -11,7 +11,8 @@ use std::time::Duration;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::clients::Clients;
-use super::pair::Side;
+use super::holders::owners;
+use super::pair::{Pair, Side};
 use super::record::Id;
 use crate::backend::{TRIAL_PREFIX, is_in_namespace};
 use crate::{Error, ErrorKind, Holder, LockName, OwnerId, Result};
@@ -116,7 +117,8 @@ async fn read_locks(clients: &Clients, id: &Id, names: BTreeSet<LockName>) -> Re
 
 async fn read_lock(clients: &Clients, id: &Id, name: LockName) -> Result<Outsiders> {
     let holders = clients.on_both(async |client| client.lock(name.clone()).holders().await).await?;
-    let holds = |side: Side, claim: &Holder| holders[side].iter().any(|holder| holder.owner == claim.owner);
+    let holding = Pair { old: owners(&holders.old), new: owners(&holders.new) };
+    let holds = |side: Side, claim: &Holder| holding[side].contains(&claim.owner);
     let has_outsider_on_new = holders.new.iter().any(|holder| !id.is_marked(holder));
     let mut found = Outsiders::default();
     for side in Side::BOTH {
