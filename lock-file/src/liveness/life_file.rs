@@ -1,6 +1,6 @@
 //! Life files, which tie grants to the lifetime of their process.
 //!
-//! A process that holds locks keeps one life file open. Each grant has a slot in it, which stores the deadline in the
+//! A process that holds locks keeps life files open. Each grant has a slot in one, which stores the deadline in the
 //! [platform](crate::platform)'s format. The grants end when no process has the file open any more.
 //!
 //! Child processes inherit the file, because they may continue the work after their parent has died. The grant then
@@ -22,6 +22,9 @@ use lock_core::{BootTime, OwnerId, Result};
 
 use crate::error::io_error;
 use crate::platform::{Deadlines, LAST_MILLISECOND, SLOTS, SlotDeadline, read_deadline};
+
+/// The most grants in one life file. Linux keeps a file's locks in a list, and searches it for each operation.
+const MAX_GRANTS: usize = 1024;
 
 /// The directory that has the life files.
 pub(crate) trait LifeDirectory {
@@ -85,7 +88,7 @@ struct LifeFile {
     grants: HashMap<LifeKey, SlotDeadline>,
 }
 
-/// The life files of this process: one in each directory of locks.
+/// The life files of this process: at least one in each directory of locks.
 static LIFE_FILES: PerProcess<Mutex<Vec<LifeFile>>> = PerProcess::new(|inherited| {
     // A forked child closes its copies of the parent's life files. It cannot do so if the mutex was locked at the time
     // of the fork. The copies then stay open, so if the parent crashes, its grants last until their deadlines.
@@ -126,7 +129,7 @@ fn find_or_create_slot<'a>(
         let Some(slot) = file.deadlines.vacant_slot(file.next_slot) else { continue };
         // Check that the file is in `directory`. It may belong to another directory of locks, or to one that has since
         // been removed or replaced.
-        if slot < SLOTS && directory.is_same_file(&file.name, &file.deadlines.file) {
+        if slot < SLOTS && file.grants.len() < MAX_GRANTS && directory.is_same_file(&file.name, &file.deadlines.file) {
             return Ok((&mut files[index], slot));
         }
     }
@@ -327,6 +330,10 @@ mod tests {
             let expected = if has_ended { None } else { Some(at(millis)) };
             grants.push((life, expected));
         }
+        let mut files = Vec::from_iter(grants.iter().map(|(life, _)| &life.file));
+        files.dedup();
+        // There can be more, since other tests remove the life files that have no grants.
+        assert!(files.len() >= 3, "{files:?}");
         for (life, expected) in grants {
             let file = temporaries.open_for_probe(&life.file);
             assert_eq!(file.and_then(|file| life.deadline(&file, directory.path()).unwrap()), expected);
