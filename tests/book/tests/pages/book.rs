@@ -1,4 +1,5 @@
 //! Checks that each code block has a test.
+use crate::cleanup::CLEANUP;
 use crate::markdown::{Code, code, pages};
 use crate::quotes::is_quote;
 use crate::secured::{CONNECT, PERMISSIONS, UPGRADE};
@@ -10,10 +11,13 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("guide/conformance.md", "Testing a service", &["yaml"]),
     ("backends/etcd.md", CONNECT, &["sh"]),
     ("backends/etcd.md", PERMISSIONS, &["sh"]),
+    ("backends/etcd.md", "Compaction", &["sh"]),
     ("backends/fault-injection.md", "Reproducing the results", &["sh"]),
     ("guide/fencing.md", "SQL databases", &["sql"]),
     ("reference/fencing-by-hand.md", "Redis", &["lua"]),
     ("reference/fencing-by-hand.md", "SQL databases", &["sql"]),
+    ("backends/file.md", CLEANUP, &["sh"]),
+    ("backends/kubernetes.md", CLEANUP, &["sh"]),
     ("backends/kubernetes.md", "Connect from outside the cluster", &["sh"]),
     ("backends/kubernetes.md", PERMISSIONS, &["yaml"]),
     ("backends/kubernetes.md", "A Deployment with one leader", &["yaml"]),
@@ -28,6 +32,7 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("guide/migration.md", "etcdctl lock", &["sh"]),
     ("guide/migration.md", "Curator", &["java", "sh"]),
     ("guide/migration.md", "kazoo", &["python", "sh"]),
+    ("backends/mysql.md", CLEANUP, &["sh"]),
     ("backends/mysql.md", PERMISSIONS, &["sh"]),
     ("guide/operations.md", "Force-releasing a lock", &["sh"]),
     ("backends/postgres.md", CONNECT, &["sh"]),
@@ -44,11 +49,13 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("backends/redis.md", CONNECT, &["sh"]),
     ("backends/redis.md", PERMISSIONS, &["sh"]),
     ("backends/redlock.md", CONNECT, &["sh"]),
+    ("backends/s3.md", CLEANUP, &["sh"]),
     ("backends/s3.md", "Bucket settings", &["sh"]),
     ("backends/s3.md", "GitHub Actions", &["yaml"]),
     ("backends/s3.md", PERMISSIONS, &["json"]),
     ("backends/writing-a-backend.md", "The manifest", &["toml"]),
     ("backends/writing-a-backend.md", "Running it", &["sh"]),
+    ("backends/zookeeper.md", CLEANUP, &["sh"]),
     ("backends/zookeeper.md", CONNECT, &["sh"]),
     ("backends/zookeeper.md", PERMISSIONS, &["sh"]),
 ];

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 mod book;
+mod cleanup;
 mod fencing;
 mod guarantees;
 mod job_steps;
@@ -27,7 +28,7 @@ use std::process::ExitCode;
 use lock_lab::{ETCD, Extra, KUBE_APISERVER, MARIADB, MINIO, POSTGRES, REDIS, ZOOKEEPER, tests};
 use lock_matrix::{Kind, Tests};
 
-use crate::terminal::ACTS_AS;
+use crate::terminal::{ACTS_AS, AWS_CLI};
 
 fn main() -> ExitCode {
     match std::env::var(ACTS_AS).as_deref() {
@@ -112,6 +113,12 @@ fn main() -> ExitCode {
     tests.add(Some(MINIO), tests![s3::two_runs_of_the_workflow_do_not_overlap]);
     tests.add(Some(REDIS), slow);
     tests.add(None, interop);
+    tests.add(Some(AWS_CLI), Extra::S3.tests(tests![cleanup::old_objects_are_removed_from_s3]));
+    tests
+        .on_each(cleanup::only_leftovers_are_removed)
+        .only(&[Kind::File, Kind::Etcd, Kind::ZooKeeper, Kind::MySql, Kind::Kubernetes])
+        .in_ci(&[Kind::File]);
+    tests.on_each(cleanup::no_name_remains_for_long).only(&[Kind::Redis, Kind::Redlock, Kind::Postgres]).and_cluster();
     tests.on_each(job_steps::the_lock_is_held_from_the_first_step_to_the_last).in_ci(&[Kind::File, Kind::Redis]);
     tests.on_each(upgrade::no_writer_comes_between_an_upgrade_and_a_downgrade).in_ci(&[Kind::File, Kind::Redis]);
     tests.run()

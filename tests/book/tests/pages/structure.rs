@@ -17,7 +17,8 @@ pub(crate) async fn every_backends_page_has_the_same_sections() {
     for scheme in backends() {
         let page = read(&format!("docs/backends/{}.md", scheme.name()));
         let sections = Vec::from_iter(page.lines().filter_map(|line| line.strip_prefix("## ")));
-        assert_eq!(sections, ["Guarantees", "URL and options", "Permissions", "Limits"], "{}", scheme.name());
+        let expected = ["Guarantees", "URL and options", "Permissions", "Limits", "Cleanup"];
+        assert_eq!(sections, expected, "{}", scheme.name());
     }
 }
 

@@ -18,6 +18,8 @@ pub(crate) const ACTS_AS: &str = "BOOK_TEST_ACTS_AS";
 /// Longer than any script takes on a busy machine.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
 
+pub(crate) const AWS_CLI: Program = Program { name: "aws", package: "awscli" };
+
 pub(crate) const CONSUL: Program = Program { name: "consul", package: "consul" };
 
 /// The JDK, which runs a single Java file. Curator is in a separate package.
