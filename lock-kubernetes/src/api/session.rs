@@ -123,7 +123,7 @@ fn impersonation_headers(impersonation: Vec<(String, String)>) -> Result<HeaderM
     let mut headers = HeaderMap::new();
     for (name, value) in impersonation {
         let name = HeaderName::try_from(name).map_err(|_| invalid_field())?;
-        let value = HeaderValue::try_from(value).map_err(|_| invalid_field())?;
+        let value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| invalid_field())?;
         headers.append(name, value);
     }
     Ok(headers)
