@@ -1,4 +1,5 @@
 //! Reads one context from kubeconfig files. As in kubectl, the first file that defines a name wins.
+use std::collections::HashSet;
 use std::env;
 use std::path::{self, PathBuf};
 
@@ -14,6 +15,13 @@ use super::cluster_access::{Access, Authorization, invalid};
 use super::kubeconfig_section::Section;
 use super::plugin::Plugin;
 use super::settings::{Issuer, Settings};
+use super::yaml::Size;
+
+/// An API server accepts no more than this in the headers of a request.
+const MAX_IMPERSONATION_MIB: usize = 1;
+
+/// The size of a header beside its name and value, as HTTP/2 counts it.
+const HEADER_OVERHEAD: usize = 32;
 
 pub(super) struct Context {
     pub(super) name: String,
@@ -28,7 +36,7 @@ pub(super) fn read(files: Vec<PathBuf>, context: Option<String>) -> Result<Conte
 /// Returns the configuration of the current context in `text`, without running its credential plugin.
 #[cfg(feature = "_fuzzing")]
 pub(crate) fn parse(file: PathBuf, text: &str) -> Result<Access> {
-    Ok(select(&[Section::parse(file, text)?], None)?.settings.access)
+    Ok(select(&[Section::parse(file, text, &mut Size::default())?], None)?.settings.access)
 }
 
 /// Returns the absolute paths of the files that kubectl would read.
@@ -48,7 +56,11 @@ fn read_all(mut files: Vec<PathBuf>) -> Result<Vec<Section>> {
     if files.len() > 1 {
         files.retain(|file| file.try_exists().unwrap_or(true));
     }
-    files.into_iter().map(Section::read).collect()
+    // A shell's profile that appends to `KUBECONFIG` can repeat a file many times.
+    let mut seen = HashSet::new();
+    files.retain(|file| seen.insert(file.clone()));
+    let mut size = Size::default();
+    files.into_iter().map(|file| Section::read(file, &mut size)).collect()
 }
 
 fn select(files: &[Section], name: Option<String>) -> Result<Context> {
@@ -59,7 +71,7 @@ fn select(files: &[Section], name: Option<String>) -> Result<Context> {
     // An undefined user is an error only if its credentials are needed, so the `?` comes after the check for TLS.
     let user_lookup = match context.text("user") {
         Some(user_name) => find(files, "user", user_name),
-        None => Ok(Section::default()),
+        None => Ok(find(files, "user", "").unwrap_or_default()),
     };
 
     let mut access = Access::anonymous(server(&cluster)?);
@@ -117,7 +129,7 @@ fn identity(user: &Section) -> Result<Option<(Pem, Pem)>> {
 }
 
 /// Returns the credentials in the kubeconfig itself. In order of priority, they come from `token`, the `auth-provider`
-/// or `username`. A `tokenFile` overrides them all, and only `token` replaces an unreadable one.
+/// or `username`. A `tokenFile` overrides them all, and only `token` replaces an unreadable or empty one.
 fn authorization(user: &Section) -> Result<Option<Authorization>> {
     if user.has("token") && user.text("token").is_none() {
         return Err(invalid("invalid token in the kubeconfig: expected a string in quotes"));
@@ -152,34 +164,38 @@ fn provider_token(provider: &Value) -> Result<Option<Secret>> {
 
 /// Returns the names and values of the headers for the user's `as` fields.
 fn impersonation(user: &Section) -> Result<Vec<(String, String)>> {
+    let mut fields = vec![
+        ("impersonate-user".to_owned(), &user.fields["as"]),
+        ("impersonate-uid".to_owned(), &user.fields["as-uid"]),
+        ("impersonate-group".to_owned(), &user.fields["as-groups"]),
+    ];
+    for (key, field) in user.fields["as-user-extra"].as_object().into_iter().flatten() {
+        fields.push((format!("impersonate-extra-{}", utf8_percent_encode(key, NON_ALPHANUMERIC)), field));
+    }
+
     let mut headers = Vec::new();
-    add_impersonation(&mut headers, "user", &user.fields["as"])?;
-    add_impersonation(&mut headers, "uid", &user.fields["as-uid"])?;
-    add_impersonation(&mut headers, "group", &user.fields["as-groups"])?;
-    if let Some(extras) = user.fields["as-user-extra"].as_object() {
-        for (key, field) in extras {
-            let name = format!("extra-{}", utf8_percent_encode(key, NON_ALPHANUMERIC));
-            add_impersonation(&mut headers, &name, field)?;
+    let mut size = 0;
+    for (name, field) in fields {
+        for value in impersonation_values(field)? {
+            size += name.len() + value.len() + HEADER_OVERHEAD;
+            if size > MAX_IMPERSONATION_MIB * 1024 * 1024 {
+                let limit = format!("the limit is {MAX_IMPERSONATION_MIB} MiB of headers");
+                return Err(invalid(format!("the \"as\" fields in the kubeconfig are too large: {limit}")));
+            }
+            headers.push((name.clone(), value.to_owned()));
         }
     }
     Ok(headers)
 }
 
-/// Adds a header for each value of `field`, which is a string or a list of strings.
-fn add_impersonation(headers: &mut Vec<(String, String)>, name: &str, field: &Value) -> Result<()> {
+/// Returns the values of `field`, which is a string or a list of strings.
+fn impersonation_values(field: &Value) -> Result<Vec<&str>> {
     let values = match field {
         Value::Array(values) => values.as_slice(),
         single => std::slice::from_ref(single),
     };
-    for value in values {
-        match value {
-            Value::Null => {}
-            Value::String(text) if text.is_empty() => {}
-            Value::String(text) => headers.push((format!("impersonate-{name}"), text.clone())),
-            _ => return Err(invalid("invalid \"as\" fields in the kubeconfig: expected strings")),
-        }
-    }
-    Ok(())
+    let texts = values.iter().filter(|value| !value.is_null() && *value != "").map(Value::as_str);
+    texts.collect::<Option<_>>().ok_or_else(|| invalid("invalid \"as\" fields in the kubeconfig: expected strings"))
 }
 
 /// Returns the description of the cluster that a credential plugin receives if it has `provideClusterInfo` set.

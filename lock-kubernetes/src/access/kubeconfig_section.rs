@@ -6,9 +6,9 @@ use lock_core::internal::{read_large_text, show_path};
 use lock_core::{Result, Secret};
 use lock_net::Pem;
 use serde_json::Value;
-use serde_saphyr::DuplicateKeyPolicy;
 
 use super::cluster_access::invalid;
+use super::yaml::{self, Fault, Size};
 
 /// A whole file, or one of its contexts, clusters or users.
 #[derive(Default)]
@@ -18,27 +18,23 @@ pub(super) struct Section {
 }
 
 impl Section {
-    pub(super) fn read(file: PathBuf) -> Result<Self> {
+    pub(super) fn read(file: PathBuf, size: &mut Size) -> Result<Self> {
         let shown = show_path(&file);
         let text =
             read_large_text(&file).map_err(|error| invalid(format!("cannot read the kubeconfig {shown}: {error}")))?;
-        Self::parse(file, &text)
+        Self::parse(file, &text, size)
     }
 
-    pub(super) fn parse(file: PathBuf, text: &str) -> Result<Self> {
-        // kubectl accepts a repeated key, as in files that were joined by hand.
-        let options = serde_saphyr::options! { duplicate_keys: DuplicateKeyPolicy::LastWins };
-        // The parser's error message can quote a secret, so report only the line number.
-        let documents: Vec<Value> = serde_saphyr::from_multiple_with_options(text, options).map_err(|error| {
-            let line = error.location().map(|at| format!(" in line {}", at.line())).unwrap_or_default();
-            invalid(format!("the kubeconfig {} has invalid YAML{line}", show_path(&file)))
-        })?;
-        Ok(Self { file, fields: documents.into_iter().next().unwrap_or_default() })
+    pub(super) fn parse(file: PathBuf, text: &str, size: &mut Size) -> Result<Self> {
+        let fields = yaml::parse(text, size)
+            .map_err(|Fault(fault)| invalid(format!("the kubeconfig {} {fault}", show_path(&file))))?;
+        Ok(Self { file, fields })
     }
 
-    /// Looks up `name` in a list such as `users: [{name: ..., user: ...}]`.
+    /// Looks up `name` in a list such as `users: [{name: ..., user: ...}]`. A missing name equals an empty one.
     pub(super) fn entry(&self, kind: &str, name: &str) -> Option<Self> {
-        let entry = self.fields[format!("{kind}s")].as_array()?.iter().find(|entry| entry["name"] == name)?;
+        let is_match = |entry: &&Value| entry["name"] == name || (name.is_empty() && entry["name"].is_null());
+        let entry = self.fields[format!("{kind}s")].as_array()?.iter().find(is_match)?;
         Some(Self { file: self.file.clone(), fields: entry[kind].clone() })
     }
 

@@ -5,6 +5,7 @@ mod kubeconfig_section;
 mod plugin;
 mod settings;
 mod source;
+mod yaml;
 
 pub(crate) use self::cluster_access::{Access, Authorization};
 #[cfg(feature = "_fuzzing")]

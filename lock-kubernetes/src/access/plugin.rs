@@ -22,7 +22,7 @@ const DEFAULT_LIFETIME: Duration = Duration::from_secs(60 * 60);
 pub(super) struct Plugin {
     api_version: String,
     command: PathBuf,
-    args: Option<Vec<String>>,
+    args: Option<Vec<Option<String>>>,
     env: Option<Vec<Variable>>,
     install_hint: Option<String>,
     interactive_mode: Option<String>,
@@ -88,7 +88,7 @@ impl Plugin {
         let request = json!({ "apiVersion": self.api_version, "kind": "ExecCredential", "spec": spec });
 
         let mut command = Command::new(&self.command);
-        command.args(self.args.as_deref().unwrap_or_default());
+        command.args(self.args.iter().flatten().map(|argument| argument.as_deref().unwrap_or_default()));
         for variable in self.env.as_deref().unwrap_or_default() {
             command.env(&variable.name, variable.value.as_deref().unwrap_or_default());
         }

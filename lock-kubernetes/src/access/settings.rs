@@ -30,9 +30,10 @@ impl Settings {
                 access.authorization = Some(Authorization::Bearer(provider.fetch().await?.password));
             }
             Some(Issuer::Token(source)) => match read_files(move || source.read()).await {
-                Ok(token) => access.authorization = Some(Authorization::Bearer(token)),
                 // A kubeconfig can have an inline token beside its `tokenFile`.
+                Ok(token) if token.expose().trim().is_empty() && access.authorization.is_some() => {}
                 Err(_) if access.authorization.is_some() => {}
+                Ok(token) => access.authorization = Some(Authorization::Bearer(token)),
                 Err(error) => return Err(error),
             },
         }
