@@ -67,6 +67,11 @@ impl Variant {
     }
 }
 
+/// Returns the region that a name such as `fips-us-east-1` or `us-east-1-fips` stands for.
+pub(crate) fn strip_fips(name: &str) -> Option<&str> {
+    name.strip_prefix("fips-").or(name.strip_suffix("-fips")).filter(|region| is_region(region))
+}
+
 /// Returns the part of `host` before the domain of a partition, if it is in one.
 pub(crate) fn strip_domain(host: &str) -> Option<&str> {
     PARTITIONS.iter().find_map(|partition| host.strip_suffix(partition.domain)?.strip_suffix('.'))

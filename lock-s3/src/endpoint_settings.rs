@@ -13,6 +13,8 @@ pub(crate) struct EndpointSettings {
     pub(crate) ignores_configured: bool,
     pub(crate) s3_variant: Variant,
     issuer_variant: Variant,
+    /// Whether the name of the bucket's region selects the FIPS endpoints. STS uses that region, but SSO has its own.
+    pub(crate) is_fips_region: bool,
 }
 
 impl EndpointSettings {
@@ -26,7 +28,8 @@ impl EndpointSettings {
         if let Some(for_s3) = profile.and_then(|profile| ini::nested(profile.get("s3")?, "use_dualstack_endpoint")) {
             s3_variant.dual_stack = is_true(for_s3);
         }
-        Self { ignores_configured: flag("ignore_configured_endpoint_urls"), s3_variant, issuer_variant }
+        let ignores_configured = flag("ignore_configured_endpoint_urls");
+        Self { ignores_configured, s3_variant, issuer_variant, is_fips_region: false }
     }
 
     /// Returns the endpoint that the variables or the profile set for `service`, such as `s3`.
@@ -47,7 +50,8 @@ impl EndpointSettings {
 
     /// Returns Amazon's endpoint for a service that issues keys.
     pub(crate) fn default_issuer(self, service: &str, region: &str) -> Result<Endpoint> {
-        self.issuer_variant.issuer_endpoint(service, region)
+        let fips = self.issuer_variant.fips || (self.is_fips_region && service == "sts");
+        Variant { fips, ..self.issuer_variant }.issuer_endpoint(service, region)
     }
 }
 

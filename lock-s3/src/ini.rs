@@ -5,33 +5,52 @@
 use std::collections::HashMap;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 use lock_core::Result;
 use lock_core::internal::{read_large_text, show_path};
 
 use crate::error::invalid;
 
-/// The values of one section, by their names in lower case.
-pub(crate) type Section = HashMap<String, String>;
+/// The most sections and keys that a file may have in all. A profile has about five.
+const MAX_ENTRIES: usize = 200_000;
 
-pub(crate) struct NamedSection {
-    /// The text between the brackets.
-    pub(crate) header: String,
-    pub(crate) values: Section,
+/// The size limit for a line, together with the lines that continue it.
+const MAX_ENTRY_MIB: usize = 1;
+
+/// Values by their keys in lower case.
+type Values = HashMap<String, String>;
+
+pub(crate) struct Section {
+    values: Values,
+    /// The values of `[DEFAULT]`, which apply to each section that lacks them.
+    defaults: Arc<Values>,
+}
+
+impl Section {
+    pub(crate) fn get(&self, key: &str) -> Option<&str> {
+        self.values.get(key).or_else(|| self.defaults.get(key)).map(String::as_str)
+    }
+
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.get(key).is_some()
+    }
 }
 
 struct InvalidLine {
     number: usize,
+    reason: String,
 }
 
-/// The last key of the current section. A line that is indented further continues its value.
-struct LastKey {
-    name: String,
-    indentation: usize,
+/// A section as it stands in the file.
+struct RawSection<'a> {
+    header: &'a str,
+    entries: Vec<(String, String)>,
 }
 
-/// Returns the sections of a file. As in the AWS CLI, a file that this user cannot open is treated as empty.
-pub(crate) fn read(path: &Path) -> Result<Vec<NamedSection>> {
+/// Returns the sections of a file, each with the text between its brackets. As in the AWS CLI, a file that this user
+/// cannot open is treated as empty.
+pub(crate) fn read(path: &Path) -> Result<Vec<(String, Section)>> {
     use io::ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
 
     let text = match read_large_text(path) {
@@ -41,9 +60,12 @@ pub(crate) fn read(path: &Path) -> Result<Vec<NamedSection>> {
         }
         Err(error) => return Err(invalid(format!("cannot read {}: {error}", show_path(path)))),
     };
-    parse(&text).map_err(|InvalidLine { number }| {
-        invalid(format!("invalid line {number} in {}: expected [NAME] or KEY = VALUE", show_path(path)))
-    })
+    match parse(&text.replace("\r\n", "\n")) {
+        Ok(sections) => Ok(apply_defaults(sections)),
+        Err(InvalidLine { number, reason }) => {
+            Err(invalid(format!("invalid line {number} in {}: {reason}", show_path(path))))
+        }
+    }
 }
 
 /// Looks up `key` in a value that consists of `KEY = VALUE` lines, such as the value of `s3` in a `[services NAME]`
@@ -53,36 +75,46 @@ pub(crate) fn nested<'a>(value: &'a str, key: &str) -> Option<&'a str> {
     settings.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())
 }
 
-fn parse(text: &str) -> Result<Vec<NamedSection>, InvalidLine> {
-    let mut sections: Vec<NamedSection> = Vec::new();
-    let mut last_key: Option<LastKey> = None;
-    for (index, line) in text.lines().enumerate() {
-        let number = index + 1;
-        let indentation = line.len() - line.trim_start().len();
+fn parse(text: &str) -> Result<Vec<RawSection<'_>>, InvalidLine> {
+    let mut sections: Vec<RawSection<'_>> = Vec::new();
+    let mut entry_count = 0;
+    let mut entry_size = 0;
+    // A line that is indented further than the section's last key continues that key's value.
+    let mut key_indentation = 0;
+    for (index, line) in text.split(['\r', '\n']).enumerate() {
+        let refuse = |reason: &str| InvalidLine { number: index + 1, reason: reason.to_owned() };
+        let malformed = || refuse("expected [NAME] or KEY = VALUE");
+        let indentation = line.chars().take_while(|character| character.is_whitespace()).count();
         let line = line.trim();
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
         }
 
-        if let Some(key) = &last_key
-            && indentation > key.indentation
-            && let Some(section) = sections.last_mut()
+        if indentation > key_indentation
+            && let Some((_, value)) = sections.last_mut().and_then(|section| section.entries.last_mut())
         {
-            let value = section.values.entry(key.name.clone()).or_default();
-            value.push('\n');
-            value.push_str(line);
-        } else if let Some(header) = parse_header(line) {
-            sections.push(NamedSection { header: header.to_owned(), values: Section::new() });
-            last_key = None;
+            value.extend(["\n", line]);
+            entry_size += 1 + line.len();
         } else {
-            let (key, value) = line.split_once(['=', ':']).ok_or(InvalidLine { number })?;
-            let name = key.trim().to_lowercase();
-            let section = sections.last_mut().ok_or(InvalidLine { number })?;
-            section.values.insert(name.clone(), value.trim().to_owned());
-            last_key = Some(LastKey { name, indentation });
+            if let Some(header) = parse_header(line) {
+                sections.push(RawSection { header, entries: Vec::new() });
+            } else {
+                let (key, value) = line.split_once(['=', ':']).ok_or_else(malformed)?;
+                let section = sections.last_mut().ok_or_else(malformed)?;
+                section.entries.push((key.trim().to_lowercase(), value.trim().to_owned()));
+                key_indentation = indentation;
+            }
+            entry_count += 1;
+            entry_size = line.len();
+        }
+
+        if entry_count > MAX_ENTRIES {
+            return Err(refuse(&format!("too many sections and keys: the limit is {MAX_ENTRIES}")));
+        }
+        if entry_size > MAX_ENTRY_MIB * 1024 * 1024 {
+            return Err(refuse(&format!("the name or the value is too long: the limit is {MAX_ENTRY_MIB} MiB")));
         }
     }
-    apply_defaults(&mut sections);
     Ok(sections)
 }
 
@@ -91,13 +123,12 @@ fn parse_header(line: &str) -> Option<&str> {
     Some(header)
 }
 
-/// Removes the section `[DEFAULT]`, and adds its values to each section that lacks them.
-fn apply_defaults(sections: &mut Vec<NamedSection>) {
-    let Some(index) = sections.iter().position(|section| section.header == "DEFAULT") else { return };
-    let defaults = sections.remove(index);
-    for section in sections {
-        for (key, value) in &defaults.values {
-            section.values.entry(key.clone()).or_insert_with(|| value.clone());
-        }
-    }
+/// Replaces the sections named `DEFAULT` with a reference to their values from each other section.
+fn apply_defaults(sections: Vec<RawSection<'_>>) -> Vec<(String, Section)> {
+    let (defaults, others): (Vec<_>, Vec<_>) = sections.into_iter().partition(|section| section.header == "DEFAULT");
+    let defaults = Arc::new(Values::from_iter(defaults.into_iter().flat_map(|section| section.entries)));
+    let with_defaults = |RawSection { header, entries }| {
+        (header.to_owned(), Section { values: Values::from_iter(entries), defaults: Arc::clone(&defaults) })
+    };
+    others.into_iter().map(with_defaults).collect()
 }

@@ -44,6 +44,7 @@ mod sessions;
 mod store;
 mod target;
 mod transport;
+mod words;
 
 pub use config::S3Config;
 pub use lock_core::Tls;

@@ -11,20 +11,25 @@ use crate::error::invalid;
 pub(crate) struct Location {
     pub(crate) server: Endpoint,
     pub(crate) region: String,
+    /// Whether the name of the region has selected the FIPS endpoints.
+    pub(crate) is_fips_region: bool,
 }
 
 impl Location {
-    /// If `server` is `None`, the location is this `variant` of Amazon S3 in `region`.
+    /// If `server` is `None`, the location is this `variant` of Amazon S3 in `region`. As in the AWS CLI, `region`
+    /// may be `aws-global`, or have `fips` before or after it.
     pub(crate) fn new(server: Option<Endpoint>, region: Option<&str>, variant: Variant) -> Result<Self> {
-        let region = region.unwrap_or("us-east-1");
+        let name = region.filter(|name| *name != "aws-global").unwrap_or("us-east-1");
+        let region = amazon::strip_fips(name).unwrap_or(name);
+        let is_fips_region = region != name;
         if !is_label(region) {
             return Err(invalid("invalid region or AWS_REGION: expected a name such as eu-west-1"));
         }
         let server = match server {
             Some(server) => server,
-            None => variant.s3_endpoint(region)?,
+            None => Variant { fips: variant.fips || is_fips_region, ..variant }.s3_endpoint(region)?,
         };
-        Ok(Self { server, region: region.to_owned() })
+        Ok(Self { server, region: region.to_owned(), is_fips_region })
     }
 
     pub(crate) fn is_in_aws(&self) -> bool {
@@ -52,7 +57,7 @@ impl Location {
         if !is_label(region) {
             return None;
         }
-        let mut moved = Self { server: self.server.clone(), region: region.to_owned() };
+        let mut moved = Self { region: region.to_owned(), ..self.clone() };
         if self.is_amazon() {
             let host = &self.server.address.host;
             let regional = match amazon::region_in(host) {

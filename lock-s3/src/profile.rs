@@ -1,19 +1,26 @@
 //! Reads the profiles in `~/.aws/config` and `~/.aws/credentials`.
+use std::collections::HashMap;
+
 use lock_core::internal::excerpt;
 use lock_core::{Error, Result};
 use lock_net::http::Endpoint;
 
 use crate::environment::Environment;
 use crate::error::invalid;
-use crate::ini::{self, NamedSection, Section};
+use crate::ini::{self, Section};
+use crate::words;
 
 pub(crate) const KEY_ID: &str = "aws_access_key_id";
 pub(crate) const SECRET_KEY: &str = "aws_secret_access_key";
 
+/// The kinds of sections in the config file.
+const KINDS: [&str; 3] = ["profile", "services", "sso-session"];
+
 /// The files that all AWS tools share. This type has no `Debug`, since they contain secrets.
 pub(crate) struct SharedFiles {
-    config: Vec<NamedSection>,
-    credentials: Vec<NamedSection>,
+    /// The sections by the two words of their headers, such as `profile` and `dev`.
+    config: HashMap<(&'static str, String), Section>,
+    credentials: HashMap<String, Section>,
     /// The keys in `BOTO_CONFIG` or `~/.boto`, which the AWS CLI uses if the profile has none.
     pub(crate) boto: Option<Section>,
 }
@@ -22,13 +29,11 @@ impl SharedFiles {
     pub(crate) fn read(environment: &Environment) -> Result<Self> {
         let read = |path: &str| ini::read(&environment.expand_home(path));
         // Other programs use `~/.boto` too, so an invalid one is ignored.
-        let mut boto = read(environment.get("BOTO_CONFIG").unwrap_or("~/.boto")).unwrap_or_default();
-        boto.retain(|section| section.header == "Credentials" && section.values.contains_key(KEY_ID));
-        Ok(Self {
-            config: read(environment.get("AWS_CONFIG_FILE").unwrap_or("~/.aws/config"))?,
-            credentials: read(environment.get("AWS_SHARED_CREDENTIALS_FILE").unwrap_or("~/.aws/credentials"))?,
-            boto: boto.pop().map(|section| section.values),
-        })
+        let boto = read(environment.get("BOTO_CONFIG").unwrap_or("~/.boto")).unwrap_or_default();
+        let boto = boto.into_iter().rfind(|(header, section)| header == "Credentials" && section.has(KEY_ID));
+        let config = index_config(read(environment.get("AWS_CONFIG_FILE").unwrap_or("~/.aws/config"))?);
+        let credentials = read(environment.get("AWS_SHARED_CREDENTIALS_FILE").unwrap_or("~/.aws/credentials"))?;
+        Ok(Self { config, credentials: HashMap::from_iter(credentials), boto: boto.map(|(_, section)| section) })
     }
 
     pub(crate) fn profile(&self, name: &str) -> Result<Profile<'_>> {
@@ -40,18 +45,33 @@ impl SharedFiles {
     }
 
     /// Returns a section of the config file such as `[sso-session NAME]`. The name may be in quotes.
-    pub(crate) fn section(&self, kind: &str, name: &str) -> Option<&Section> {
-        let is_default = |header: &str| kind == "profile" && name == "default" && header == "default";
-        let is_match =
-            |header: &str| is_default(header) || shlex::split(header).is_some_and(|words| words == [kind, name]);
-        self.config.iter().rfind(|section| is_match(&section.header)).map(|section| &section.values)
+    pub(crate) fn section(&self, kind: &'static str, name: &str) -> Option<&Section> {
+        self.config.get(&(kind, name.to_owned()))
     }
 
     fn sections_of(&self, name: &str) -> Profile<'_> {
-        let credentials =
-            self.credentials.iter().rfind(|section| section.header == name).map(|section| &section.values);
+        let credentials = self.credentials.get(name);
         Profile { name: name.to_owned(), config: self.section("profile", name), credentials, files: self }
     }
+}
+
+/// Finds the kind and the name of each section. The last section with a name wins.
+fn index_config(sections: Vec<(String, Section)>) -> HashMap<(&'static str, String), Section> {
+    let mut index = HashMap::new();
+    for (header, section) in sections {
+        let header = if header == "default" { "profile default" } else { &header };
+        let words = words::split(header).unwrap_or_default();
+        let [first, name, rest @ ..] = &words[..] else { continue };
+        let Some(kind) = KINDS.into_iter().find(|kind| first.starts_with(kind)) else { continue };
+        if first == kind && rest.first().is_none_or(|word| word.starts_with('#')) {
+            index.insert((kind, name.clone()), section);
+        } else if rest.is_empty() {
+            // The AWS CLI also accepts a header such as `[profiles dev]`. Older releases ignore it, so it never
+            // replaces a section that they use.
+            index.entry((kind, name.clone())).or_insert(section);
+        }
+    }
+    index
 }
 
 /// Returns the profile that the environment selects. If a variable names a profile, that profile must exist. If not,
@@ -85,7 +105,7 @@ impl<'a> Profile<'a> {
     /// file.
     pub(crate) fn in_file_with(&self, key: &str) -> Self {
         match self.credentials {
-            Some(section) if section.contains_key(key) => Self { config: None, ..self.clone() },
+            Some(section) if section.has(key) => Self { config: None, ..self.clone() },
             _ => Self { credentials: None, ..self.clone() },
         }
     }

@@ -44,6 +44,7 @@ pub(crate) fn resolve(
         Err(error) => return Err(error.clone()),
     };
     target.is_server_of_keys = resolver.is_server_of_keys(&target, profile.as_ref().ok());
+    target.endpoints.is_fips_region = target.location.is_fips_region;
 
     if config.endpoint.is_none() && target.endpoints.ignores_configured {
         refuse_ignored_endpoint(&target.location)?;
@@ -223,7 +224,7 @@ impl<'a> Resolver<'a> {
 /// Neither server is safe to assume. The keys may not be meant for the variable's server, but the clients of older
 /// releases keep their locks there.
 fn refuse_ignored_endpoint(location: &Location) -> Result<()> {
-    let Location { server, region } = location;
+    let Location { server, region, .. } = location;
     let amazon = Location::new(None, Some(region), Variant::default())?;
     if location.has_same_buckets(&amazon) {
         return Ok(());

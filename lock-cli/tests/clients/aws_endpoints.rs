@@ -23,6 +23,8 @@ pub(super) async fn the_region_and_the_settings_select_the_host(client: Client) 
         ("us-west-2", "", &format!("s3 =\n  {dual_stack}"), "s3.dualstack.R.amazonaws.com", "sts.R.amazonaws.com"),
         ("us-west-2", both, "", "s3-fips.dualstack.R.amazonaws.com", "sts-fips.R.api.aws"),
         ("us-gov-west-1", "", fips, "s3-fips.R.amazonaws.com", "sts.R.amazonaws.com"),
+        ("fips-us-west-2", "", "", "s3-fips.us-west-2.amazonaws.com", "sts-fips.us-west-2.amazonaws.com"),
+        ("us-gov-west-1-fips", "", "", "s3-fips.us-gov-west-1.amazonaws.com", "sts.us-gov-west-1.amazonaws.com"),
         ("cn-north-1", "", dual_stack, "s3.dualstack.R.amazonaws.com.cn", "sts.R.api.amazonwebservices.com.cn"),
         ("eusc-de-east-1", "", "", "s3.R.amazonaws.eu", "sts.R.amazonaws.eu"),
         ("us-iso-east-1", "", "", "s3.R.c2s.ic.gov", "sts.R.c2s.ic.gov"),

@@ -29,6 +29,7 @@ pub(super) fn home(aws: &Aws, config: &str, credentials: &str) -> Home {
     // Each name is the SHA-1 of the session's name, or of the portal's URL.
     for (session, name, token, expiry, refresh) in [
         ("work", "e274eeff768c6396088ec6eb091f4bf4d47ab1e0", "valid-s3cret", EXPIRY, None),
+        ("'[Team #2]'", "2cf784f8e03f76597feb4207bbfbff3e1146ec19", "valid-s3cret", EXPIRY, None),
         ("stale", "a4e976a3d3fc6d0b40453de216fbbe2e9aaecdc4", "old-s3cret", PAST, Some("refresh-s3cret")),
         ("ended", "ba92ed73c97b30bcc4639724ab6aa8ae87f92601", "old-s3cret", PAST, None),
         ("revoked", "8375cdf2758cf48c9c9ab140326bdaef30f59406", "old-s3cret", EXPIRY, None),
@@ -86,6 +87,7 @@ pub(super) async fn each_source_has_its_place_in_the_order(client: Client) {
         (dev, "[profile dev]\nWEB", "[dev]\nDECOY", issued),
         (dev, "[profile dev]\nSSO\nsso_session = work", "[dev]\nDECOY", issued),
         (dev, "[profile dev]\nSSO\nsso_session = stale", "", issued),
+        (dev, "[profile dev]\nSSO\nsso_session = [Team #2]", "", issued),
         (dev, "[profile dev]\nSSO\nPORTAL", "", issued),
         (dev, "[profile dev]\nCHAINED\nsource_profile = dev", "[dev]\nROOT", issued),
         (dev, "[profile dev]\nCHAINED\ncredential_source = EcsContainer", "", issued),

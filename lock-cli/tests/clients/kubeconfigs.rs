@@ -43,6 +43,7 @@ pub(super) async fn each_shape_gives_the_identity_that_kubectl_has(cluster: &Kub
         (&*tls, "token: TOKEN", "printf 'preferences: {}\\npreferences: {}\\n' >>.kube/config", None),
         (&tls, "token: TOKEN", large, None),
         (&tls, "token: TOKEN, tokenFile: missing", "", None),
+        (&tls, "token: TOKEN, tokenFile: empty", ": >.kube/empty", None),
         (&tls, "token: wrong, tokenFile: admin.token", "", None),
         (&plain, unused_plugin, "", None),
         (&plain, "", "sed -i /^users/d .kube/config", None),

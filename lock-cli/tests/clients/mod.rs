@@ -4,10 +4,12 @@
 mod aws;
 mod aws_buckets;
 mod aws_endpoints;
+mod aws_files;
 mod aws_nested;
 mod aws_profiles;
 mod aws_roles;
 mod home;
+mod kubeconfig_files;
 mod kubeconfigs;
 mod kubernetes_access;
 mod tunnel;
@@ -38,6 +40,12 @@ pub(crate) fn register(tests: &mut Tests) {
         aws_roles::the_setups_of_a_release_reach_the_same_locks("b632b36b"),
         aws_roles::the_setups_of_a_release_reach_the_same_locks("b0597589"),
     ];
+    let local = tests![
+        aws_files::an_oversized_file_is_refused_with_its_limit,
+        kubeconfig_files::an_oversized_kubeconfig_is_refused_with_its_limit,
+        lockctl_reads_the_files_of_the_aws_cli,
+    ];
+    tests.add(None, local);
     tests.add(Some(MINIO), on_s3);
     tests.add(Some(MINIO), Extra::RELEASES.tests(with_releases));
     tests.add(Some(AWS_CLI), Extra::S3.tests(with_cli));
@@ -58,7 +66,12 @@ async fn lockctl_reaches_the_buckets_of_the_aws_cli() {
     aws_endpoints::the_region_and_the_settings_select_the_host(Client::Lockctl).await;
 }
 
+async fn lockctl_reads_the_files_of_the_aws_cli() {
+    aws_files::each_spelling_gives_the_same_key_and_region(Client::Lockctl).await;
+}
+
 async fn the_aws_cli_passes_the_same_scenarios() {
+    aws_files::each_spelling_gives_the_same_key_and_region(Client::AwsCli).await;
     aws_profiles::each_source_has_its_place_in_the_order(Client::AwsCli).await;
     aws_profiles::a_failing_source_is_not_replaced(Client::AwsCli).await;
     aws_profiles::a_refreshed_sso_token_is_stored(Client::AwsCli).await;
@@ -74,6 +87,7 @@ async fn lockctl_connects_where_kubectl_does() {
     let cluster = lock_lab::Kubernetes::start().await.unwrap();
     kubeconfigs::each_shape_gives_the_identity_that_kubectl_has(&cluster).await;
     kubeconfigs::an_authority_is_not_ignored_beside_insecure_skip_tls_verify(&cluster).await;
+    kubeconfig_files::text_is_read_as_kubectl_reads_it(&cluster).await;
     kubeconfigs::a_context_may_have_an_at_sign(&cluster).await;
     kubernetes_access::each_proxy_setting_leads_to_the_server(&cluster).await;
     kubernetes_access::a_slow_sign_in_runs_once(&cluster).await;

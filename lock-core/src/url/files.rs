@@ -70,7 +70,8 @@ fn read(path: &Path, limit_mib: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(limit as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > limit {
-        return Err(io::Error::other(format!("file too large: the limit is {limit_mib} MiB")));
+        let message = format!("file too large: the limit is {limit_mib} MiB");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
     // The byte order marks of UTF-8, UTF-16LE and UTF-16BE.
     match bytes.as_slice() {

@@ -1,4 +1,5 @@
 //! Gets the keys of a profile. A profile may assume a role with the keys of another profile, so profiles form a chain.
+use std::collections::HashSet;
 use std::process::Command;
 
 use lock_core::Result;
@@ -10,6 +11,7 @@ use super::role;
 use super::sso::Sso;
 use crate::error::invalid;
 use crate::profile::{KEY_ID, Profile, SECRET_KEY};
+use crate::words;
 
 /// How a profile gets its keys.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,8 +34,7 @@ impl SourceKind {
     /// order as in the AWS CLI.
     fn without_role(profile: &Profile<'_>) -> Option<Self> {
         let has = |key| profile.get(key).is_some();
-        let has_key_in_credentials_file =
-            has(KEY_ID) && profile.credentials.is_some_and(|section| section.contains_key(KEY_ID));
+        let has_key_in_credentials_file = has(KEY_ID) && profile.credentials.is_some_and(|section| section.has(KEY_ID));
         if has("web_identity_token_file") {
             Some(Self::WebIdentity)
         } else if has("sso_account_id") || has("sso_role_name") {
@@ -56,7 +57,7 @@ pub(super) async fn fetch(selected: Profile<'_>, services: &Services<'_>, sso: &
     if SourceKind::of(&selected).is_none()
         && let Some(boto) = &selected.files.boto
     {
-        let get = |key| boto.get(key).map_or("", String::as_str);
+        let get = |key| boto.get(key).unwrap_or_default();
         return Keys::new(get(KEY_ID), get(SECRET_KEY), None, "boto's configuration file");
     }
 
@@ -90,10 +91,11 @@ struct Chain<'a> {
 impl<'a> Chain<'a> {
     fn starting_at(mut profile: Profile<'a>) -> Result<Self> {
         let mut roles: Vec<Profile<'a>> = Vec::new();
+        let mut visited = HashSet::new();
         let mut kind = SourceKind::of(&profile);
         while kind == Some(SourceKind::Role) {
             let refuse = |why: &str| Err(invalid(format!("{} {why}", profile.describe())));
-            if roles.iter().any(|role| role.name == profile.name) {
+            if !visited.insert(profile.name.clone()) {
                 return refuse("is part of a cycle of source_profile settings");
             }
             if profile.get("mfa_serial").is_some() {
@@ -196,12 +198,9 @@ impl Sources<'_> {
 
 /// Splits a command line into words. Returns an empty list if the quotes are unbalanced.
 fn split_command(command_line: &str) -> Vec<String> {
-    // Windows paths have backslashes. Double them, so that shlex does not treat them as escapes.
+    // Windows paths have backslashes. Double them, so that they are not taken for escapes.
     let command_line = if cfg!(windows) { command_line.replace('\\', r"\\") } else { command_line.to_owned() };
-    // shlex treats a word that starts with `#` as a comment. So replace each `#` with a NUL, which no command contains,
-    // and restore it after splitting.
-    let words = shlex::split(&command_line.replace('#', "\0")).unwrap_or_default();
-    words.iter().map(|word| word.replace('\0', "#")).collect()
+    words::split(&command_line).unwrap_or_default()
 }
 
 fn unsupported(setting: &str) -> String {

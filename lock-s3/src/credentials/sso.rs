@@ -3,13 +3,13 @@
 //!
 //! The role keys in `~/.aws/cli/cache` are not used, so the SSO session has to be valid.
 use std::collections::HashMap;
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+use std::{fmt, io};
 
 use hyper::body::Bytes;
 use hyper::{Request, Response, StatusCode};
-use lock_core::internal::lock;
+use lock_core::internal::{lock, show_path};
 use lock_core::{Error, ErrorKind, Result, read_files};
 use lock_net::http::Endpoint;
 use reqsign_aws_core::SSOCredentialProvider;
@@ -44,7 +44,7 @@ impl Sso {
         selected: &Profile<'_>,
         services: &Services<'_>,
     ) -> Result<Keys> {
-        let SsoSettings { config_file, region } = settings(profile)?;
+        let SsoSettings { config_file, region, cache_key } = settings(profile)?;
         let adapter = Arc::new(Adapter {
             settings: config_file,
             portal: services.endpoint("sso", Some(selected), "portal.sso", region)?,
@@ -58,7 +58,7 @@ impl Sso {
             .with_env(StaticEnv { home_dir: services.environment.home.clone(), envs })
             .with_file_read(Arc::clone(&adapter))
             .with_http_send(Arc::clone(&adapter))
-            .with_crypto(OnlySha1);
+            .with_crypto(CacheHash(Sha1::digest(cache_key).into()));
 
         let issued = match self.0.provide_credential(&context).await {
             Ok(Some(issued)) => issued,
@@ -79,6 +79,8 @@ struct SsoSettings<'a> {
     /// The text of a config file with only the profile's SSO settings.
     config_file: String,
     region: &'a str,
+    /// The session's name, or else the start URL.
+    cache_key: &'a str,
 }
 
 fn settings<'a>(profile: &Profile<'a>) -> Result<SsoSettings<'a>> {
@@ -88,7 +90,7 @@ fn settings<'a>(profile: &Profile<'a>) -> Result<SsoSettings<'a>> {
         return Err(invalid("its sso_session does not exist"));
     }
     let get = |key: &str| {
-        let in_session = section.and_then(|section| section.get(key)).map(String::as_str);
+        let in_session = section.and_then(|section| section.get(key));
         in_session.or(profile.get(key)).ok_or_else(|| invalid(format!("{key} is not set")))
     };
     let region = get("sso_region")?;
@@ -98,11 +100,13 @@ fn settings<'a>(profile: &Profile<'a>) -> Result<SsoSettings<'a>> {
 
     let mut text =
         format!("[default]\nsso_account_id={}\nsso_role_name={}\n", get("sso_account_id")?, get("sso_role_name")?);
-    if let Some(name) = session {
-        text += &format!("sso_session={name}\n[sso-session {name}]\n");
+    if session.is_some() {
+        // reqsign cannot parse a name such as `Team #2`. It needs the name only for the hash in `CacheHash`.
+        text += "sso_session=session\n[sso-session session]\n";
     }
-    text += &format!("sso_start_url={}\nsso_region={region}\n", get("sso_start_url")?);
-    Ok(SsoSettings { config_file: text, region })
+    let start_url = get("sso_start_url")?;
+    text += &format!("sso_start_url={start_url}\nsso_region={region}\n");
+    Ok(SsoSettings { config_file: text, region, cache_key: session.unwrap_or(start_url) })
 }
 
 /// Reads files and sends requests for reqsign.
@@ -113,7 +117,7 @@ struct Adapter {
     network: Network,
     /// The file from which reqsign has read the token.
     cache: Mutex<Option<PathBuf>>,
-    /// The error of the last failed request. It is stored here because reqsign does not return it to the caller.
+    /// The error of the last failed request or read. It is stored here because reqsign does not return it.
     failure: Mutex<Option<Error>>,
 }
 
@@ -164,8 +168,18 @@ impl FileRead for Adapter {
         }
         let path = PathBuf::from(path);
         *lock(&self.cache) = Some(path.clone());
-        let cached = read_files(move || sso_cache::read(&path).map_err(|error| invalid(error.to_string()))).await;
-        cached.map(|json| json.to_string().into()).map_err(|error| reqsign_core::Error::unexpected(error.to_string()))
+        let shown = show_path(&path);
+        let cached = read_files(move || Ok(sso_cache::read(&path))).await;
+        match cached.map_err(io::Error::other).and_then(|read| read) {
+            Ok(json) => Ok(json.to_string().into()),
+            Err(error) => {
+                // reqsign reports every failure as a missing sign-in.
+                if error.kind() == io::ErrorKind::FileTooLarge {
+                    *lock(&self.failure) = Some(invalid(format!("cannot read the SSO token {shown}: {error}")));
+                }
+                Err(reqsign_core::Error::unexpected(error.to_string()))
+            }
+        }
     }
 }
 
@@ -175,13 +189,13 @@ impl fmt::Debug for Adapter {
     }
 }
 
-/// Provides only SHA-1, from which reqsign derives the file name of a cached token. SSO needs no other hash.
+/// Provides the SHA-1 hash from which reqsign derives the file name of a cached token. SSO needs no other hash.
 #[derive(Debug)]
-struct OnlySha1;
+struct CacheHash([u8; 20]);
 
-impl CryptoProvider for OnlySha1 {
-    fn sha1(&self, input: &[u8]) -> reqsign_core::Result<[u8; 20]> {
-        Ok(Sha1::digest(input).into())
+impl CryptoProvider for CacheHash {
+    fn sha1(&self, _: &[u8]) -> reqsign_core::Result<[u8; 20]> {
+        Ok(self.0)
     }
 
     fn sha256(&self, _: &[u8]) -> reqsign_core::Result<[u8; 32]> {
