@@ -31,7 +31,7 @@ pub use race::first_success;
 pub use stream::{Stream, StreamStatus};
 pub use timeouts::{Deadline, SharedTimeouts};
 #[cfg(feature = "_tls")]
-pub use tls::ensure_default_provider;
+pub use tls::{Authorities, ensure_default_provider};
 pub use tls::{
     Certificates, HAS_TLS, Pem, ServerCertificate, TlsClient, TlsLoader, check_tls, is_tls_scheme, merge_tls,
     tls_settings, verification_warning,

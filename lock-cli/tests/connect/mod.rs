@@ -1,5 +1,6 @@
 //! Connecting over slow networks, through DNS and TLS, with rotating credentials, and from containers.
 
+mod bundles;
 mod containers;
 mod credentials;
 mod dns;
@@ -29,6 +30,7 @@ pub(crate) fn register(tests: &mut Tests) {
         tls_pairs::no_pair_lowers_verification_on_the_other_backends,
     ];
     let on_redis = tests![
+        bundles::the_systems_variables_name_bundles_with_limits,
         credentials::each_service_of_a_migration_has_its_own_provider,
         dns::a_replica_is_skipped_and_a_second_primary_reported,
         dns::a_rotation_does_not_wait_for_a_bad_address,
@@ -77,6 +79,8 @@ pub(crate) fn register(tests: &mut Tests) {
         tests.add(None, Extra::RELEASES.tests(with_release));
         tests.add(Some(POSTGRES), tests![environment::a_user_without_a_name_has_to_specify_one]);
     }
+    tests.on_servers(bundles::a_certificate_is_read_or_reported).in_ci(&[Redis]);
+    tests.on_servers(bundles::trust_settings_apply_as_in_openssl);
     tests.on_servers(credentials::distant_holders_survive_an_early_password_file);
     tests.on_servers(credentials::a_provider_is_called_for_each_connection).in_ci(&[Redis, Etcd]);
     tests.on_servers(credentials::a_waiter_survives_a_lagging_password_file).in_ci(&[Redis, Etcd]);

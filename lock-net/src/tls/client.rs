@@ -3,21 +3,23 @@ use std::io;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
-use lock_core::internal::{CertificateFault, excerpt};
+use lock_core::internal::excerpt;
 use lock_core::{Error, ErrorKind, Result, Tls, read_files};
+use rustls::ClientConfig;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::spawn_blocking;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use super::authorities::Authorities;
 use super::certificate::{public_key, signature_algorithm};
 use super::error_messages::tls_failure;
+use super::exclusions::Exclusions;
 use super::pem::{Certificates, Pem};
 use super::provider::provider;
 use super::server_certificate::ServerCertificate;
@@ -73,7 +75,7 @@ impl TlsLoader {
     ///
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
-        self.load_with(tls, host, |tls, ca| Ok(Arc::new(pinning_verifier(tls, ca)?))).await
+        self.load_with(tls, host, |tls, ca| pinning_verifier(tls, ca, Name::Checked)).await
     }
 
     /// Loads the configuration like [`load`](Self::load), but accepts a trusted certificate whatever host it names.
@@ -82,12 +84,7 @@ impl TlsLoader {
     ///
     /// `InvalidConfig` if a file or the name is invalid.
     pub async fn load_for_any_name(&self, tls: Option<&Tls>, host: &str) -> Result<Option<TlsClient>> {
-        self.load_with(tls, host, |tls, ca| {
-            let mut verifier = pinning_verifier(tls, ca)?;
-            verifier.checks_name = false;
-            Ok(Arc::new(verifier))
-        })
-        .await
+        self.load_with(tls, host, |tls, ca| pinning_verifier(tls, ca, Name::Ignored)).await
     }
 
     /// Loads the configuration like [`load`](Self::load), but with rustls's standard verification: certificates are not
@@ -130,8 +127,8 @@ impl TlsClient {
     /// `InvalidConfig` if a certificate, the key or the name is invalid.
     pub fn from_certificates(tls: &Tls, host: &str, certificates: Certificates) -> Result<Self> {
         let name = server_name(tls.server_name().unwrap_or(host))?;
-        let verifier = pinning_verifier(tls, certificates.ca.as_ref())?;
-        Ok(Self { config: config(certificates.identity, Arc::new(verifier))?, name })
+        let verifier = pinning_verifier(tls, certificates.ca.as_ref(), Name::Checked)?;
+        Ok(Self { config: config(certificates.identity, verifier)?, name })
     }
 
     /// Like [`from_certificates`](Self::from_certificates), but trusts the system's authorities beside those of
@@ -141,14 +138,14 @@ impl TlsClient {
     ///
     /// `InvalidConfig` if the client's certificate, the key or the name is invalid, or if no authority is left.
     pub fn with_system_roots(tls: &Tls, host: &str, certificates: Certificates) -> Result<Self> {
-        let name = server_name(tls.server_name().unwrap_or(host))?;
-        let mut verifier = pinning_verifier(tls, certificates.ca.as_ref()).or_else(|_| pinning_verifier(tls, None))?;
-        if certificates.ca.is_some()
-            && let Some(roots) = &mut verifier.roots
-        {
-            Arc::make_mut(roots).add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        if !tls.verifies_server() {
+            return Self::from_certificates(tls, host, certificates);
         }
-        Ok(Self { config: config(certificates.identity, Arc::new(verifier))?, name })
+        let name = server_name(tls.server_name().unwrap_or(host))?;
+        let in_file = Authorities::read_optional(certificates.ca.as_ref());
+        let pinned = in_file.certificates.clone();
+        let verifier = verifier_for(in_file.and_system()?, pinned, Name::Checked);
+        Ok(Self { config: config(certificates.identity, verifier)?, name })
     }
 
     /// Checks what can be checked without reading a file.
@@ -195,38 +192,39 @@ fn server_name(name: &str) -> Result<ServerName<'static>> {
     })
 }
 
-fn pinning_verifier(tls: &Tls, ca: Option<&Pem>) -> Result<Verifier> {
-    let algorithms = provider().signature_verification_algorithms;
+/// Whether a server's certificate has to name the host.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Name {
+    Checked,
+    Ignored,
+}
+
+fn pinning_verifier(tls: &Tls, ca: Option<&Pem>, name: Name) -> Result<AnyVerifier> {
     if !tls.verifies_server() {
-        return Ok(Verifier { roots: None, pinned: Vec::new(), checks_name: false, algorithms });
+        let algorithms = provider().signature_verification_algorithms;
+        return Ok(Arc::new(Verifier { roots: None, pinned: Vec::new(), checks_name: false, algorithms }));
     }
-    let pinned = parse_optional(ca)?;
-    Ok(Verifier { roots: Some(roots(ca, pinned.clone())?), pinned, checks_name: true, algorithms })
+    let authorities = Authorities::read(ca)?;
+    let pinned = if ca.is_some() { authorities.certificates.clone() } else { Vec::new() };
+    Ok(verifier_for(authorities, pinned, name))
+}
+
+fn verifier_for(authorities: Authorities, pinned: Vec<CertificateDer<'static>>, name: Name) -> AnyVerifier {
+    let roots = Some(Arc::new(authorities.roots.clone()));
+    let algorithms = provider().signature_verification_algorithms;
+    let verifier = Verifier { roots, pinned, checks_name: name == Name::Checked, algorithms };
+    Arc::new(Exclusions::new(Arc::new(verifier), authorities))
 }
 
 fn standard_verifier(ca: Option<&Pem>) -> Result<AnyVerifier> {
-    let roots = roots(ca, parse_optional(ca)?)?;
-    let revoked: Vec<CertificateRevocationListDer<'_>> = parse_optional(ca)?;
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).with_crls(revoked).build();
-    Ok(verifier.map_err(|error| invalid(format!("invalid revocation list in the \"ca\" file: {error}")))?)
-}
-
-/// Returns the trusted root certificates. If there is a `ca` file, they are `in_file`, which the caller has parsed from
-/// that file. Otherwise they are those of the system.
-fn roots(ca: Option<&Pem>, in_file: Vec<CertificateDer<'static>>) -> Result<Arc<RootCertStore>> {
-    let mut roots = RootCertStore::empty();
-    // Certificates that cannot be parsed are skipped.
-    roots.add_parsable_certificates(match ca {
-        Some(_) => in_file,
-        None => rustls_native_certs::load_native_certs().certs,
-    });
-    if !roots.is_empty() {
-        return Ok(Arc::new(roots));
+    let authorities = Authorities::read(ca)?;
+    let mut builder = WebPkiServerVerifier::builder_with_provider(Arc::new(authorities.roots.clone()), provider());
+    if let Some(file) = ca {
+        builder = builder.with_crls(file.revocation_lists()?);
     }
-    match ca {
-        Some(file) => Err(invalid_pem(file)),
-        None => Err(invalid("the system has no trusted certificates; name a file with the option \"ca\"")),
-    }
+    let verifier =
+        builder.build().map_err(|error| invalid(format!("invalid revocation list in the \"ca\" file: {error}")))?;
+    Ok(Arc::new(Exclusions::new(verifier, authorities)))
 }
 
 fn config(identity: Option<(Pem, Pem)>, verifier: AnyVerifier) -> Result<ClientConfig> {
@@ -242,7 +240,7 @@ fn config(identity: Option<(Pem, Pem)>, verifier: AnyVerifier) -> Result<ClientC
 /// Fails unless the `ca` file has a certificate, and the client's certificate and key belong together.
 fn validate(files: Arc<Certificates>) -> Result<Arc<Certificates>> {
     if let Some(ca) = &files.ca {
-        roots(Some(ca), parse_all(ca)?)?;
+        Authorities::read(Some(ca))?;
     }
     if let Some(identity) = &files.identity {
         parse_identity(identity)?;
@@ -251,8 +249,9 @@ fn validate(files: Arc<Certificates>) -> Result<Arc<Certificates>> {
 }
 
 fn parse_identity((certificate, key): &(Pem, Pem)) -> Result<CertifiedKey> {
-    let private_key = PrivateKeyDer::from_pem_slice(key.text.expose().as_bytes()).map_err(|_| invalid_pem(key))?;
-    certified_key(parse_all(certificate)?, private_key).ok_or_else(|| {
+    let private_key =
+        PrivateKeyDer::from_pem_slice(key.normalized().expose().as_bytes()).map_err(|_| key.invalid(""))?;
+    certified_key(certificate.chain()?, private_key).ok_or_else(|| {
         let files = format!("{} with key {}", certificate.origin, key.origin);
         invalid(format!("invalid client certificate {files}: expected a certificate and its private key"))
     })
@@ -274,24 +273,6 @@ fn certified_key(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static
         None => true,
     };
     if is_match { Some(identity) } else { None }
-}
-
-fn parse_optional<T: PemObject>(file: Option<&Pem>) -> Result<Vec<T>> {
-    match file {
-        Some(file) => parse_all(file),
-        None => Ok(Vec::new()),
-    }
-}
-
-/// Returns all sections of the file that have the type `T`.
-fn parse_all<T: PemObject>(file: &Pem) -> Result<Vec<T>> {
-    T::pem_slice_iter(file.text.expose().as_bytes()).collect::<Result<_, _>>().map_err(|_| invalid_pem(file))
-}
-
-/// Returns the error for a file that cannot be parsed. It omits the parser's own error, which can quote a private key.
-fn invalid_pem(file: &Pem) -> Error {
-    let message = format!("invalid PEM file {}: expected certificates or an unencrypted key", file.origin);
-    invalid(message).with_marker::<CertificateFault>()
 }
 
 fn invalid(message: impl Into<String>) -> Error {

@@ -5,6 +5,7 @@ use lock_core::internal::{CertificateFault, URL_LIMIT, truncate};
 use lock_core::{Error, ErrorKind};
 use rustls::{AlertDescription as Alert, CertificateError as Invalid};
 
+use super::exclusions::MaybeSkipped;
 use crate::error::WRONG_KEY;
 
 /// Converts the I/O error of a TLS stream, if rustls has caused it. Returns `None` for any other I/O error.
@@ -45,6 +46,11 @@ pub(crate) fn tls_failure(error: &io::Error) -> Option<Error> {
 /// Describes what is wrong with a certificate. The text completes a sentence that starts with "the server's
 /// certificate".
 fn defect(invalid: &Invalid) -> String {
+    if let Invalid::Other(other) = invalid
+        && let Some(skipped) = other.0.downcast_ref::<MaybeSkipped>()
+    {
+        return defect(&skipped.defect) + &skipped.note;
+    }
     // rustls has no variant for several errors of its certificate library. It wraps them in `Other`, where only their
     // text identifies them.
     let is_other = |name: &str| matches!(invalid, Invalid::Other(other) if other.to_string().contains(name));

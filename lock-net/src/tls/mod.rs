@@ -1,5 +1,7 @@
 //! TLS for a client, if a feature selects a crypto provider.
 #[cfg(feature = "_tls")]
+mod authorities;
+#[cfg(feature = "_tls")]
 mod certificate;
 #[cfg(feature = "_tls")]
 mod client;
@@ -8,15 +10,23 @@ mod disabled;
 #[cfg(feature = "_tls")]
 mod error_messages;
 #[cfg(feature = "_tls")]
+mod exclusions;
+#[cfg(feature = "_tls")]
 mod lenient_chain;
 mod pem;
 #[cfg(feature = "_tls")]
 mod provider;
+#[cfg(feature = "_tls")]
+mod sections;
 mod server_certificate;
 mod settings;
 #[cfg(feature = "_tls")]
+mod trust_settings;
+#[cfg(feature = "_tls")]
 mod verifier;
 
+#[cfg(feature = "_tls")]
+pub use self::authorities::Authorities;
 #[cfg(feature = "_tls")]
 pub use self::client::{TlsClient, TlsLoader};
 #[cfg(not(feature = "_tls"))]

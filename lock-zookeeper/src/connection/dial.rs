@@ -34,6 +34,8 @@ const LONG_ATTEMPT_DELAY: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct Dialer {
     connector: Connector,
+    /// Whether `connector` has TLS settings. Without them, TLS needs the tunnel.
+    has_tls_options: bool,
     pub(crate) access: Arc<Access>,
     pub(crate) credentials: CredentialSet,
     screening: Arc<Screening>,
@@ -67,15 +69,20 @@ impl Dialer {
         wanted: Duration,
     ) -> Result<Self> {
         reactor::check_usable()?;
-        let mut connector = Client::connector().with_fail_eagerly();
         if let Some(tls) = &access.tls {
             tls::check_supported(tls)?;
-            #[cfg(feature = "tls-aws-lc-rs")]
-            {
-                lock_net::ensure_default_provider();
-                let loader = credentials.tls.clone();
-                let options = lock_core::read_files(move || tls::read_options(&loader)).await;
-                connector = connector.with_tls(certificates.options.update(options)?);
+        }
+        let mut connector = Client::connector().with_fail_eagerly();
+        #[cfg_attr(not(feature = "tls-aws-lc-rs"), expect(unused_mut, reason = "the tunnel runs TLS"))]
+        let mut has_tls_options = false;
+        #[cfg(feature = "tls-aws-lc-rs")]
+        if access.tls.is_some() {
+            lock_net::ensure_default_provider();
+            let loader = credentials.tls.clone();
+            let options = lock_core::read_files(move || tls::read_options(&loader)).await;
+            if let Some(options) = certificates.options.update(options)? {
+                connector = connector.with_tls(options);
+                has_tls_options = true;
             }
         }
         if let Some(login) = &credentials.login {
@@ -85,6 +92,7 @@ impl Dialer {
         let longest = MAX_CONNECTION_TIMEOUT.max(timeouts.op_timeout * 3 / 5);
         Ok(Self {
             connector,
+            has_tls_options,
             connection_timeout: (wanted / 6).clamp(MIN_CONNECTION_TIMEOUT, longest),
             connect_timeout: timeouts.connect_timeout,
             acls: if access.acl() == Acl::Digest { Acls::creator_all() } else { Acls::anyone_all() },
@@ -168,7 +176,7 @@ impl Dialer {
         let stall_timeout = if timeout > self.connection_timeout { Some(self.connection_timeout) } else { None };
         let route = |endpoint: Endpoint| Route { server, endpoint, timeout, stall_timeout };
 
-        let crate_runs_tls = cfg!(feature = "tls-aws-lc-rs") && self.access.tls.is_some() && !host.has_detour();
+        let crate_runs_tls = self.has_tls_options && !host.has_detour();
         if crate_runs_tls {
             // The client crate verifies the certificate against the name that it connects to. So it gets the host name
             // rather than an address, and resolves the name itself.

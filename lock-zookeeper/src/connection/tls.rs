@@ -8,7 +8,7 @@ use lock_core::{Error, ErrorKind, Result, Tls};
 #[derive(Default)]
 pub(crate) struct Certificates {
     #[cfg(feature = "tls-aws-lc-rs")]
-    pub(super) options: lock_net::LastGood<zookeeper_client::TlsOptions>,
+    pub(super) options: lock_net::LastGood<Option<zookeeper_client::TlsOptions>>,
 }
 
 impl fmt::Debug for Certificates {
@@ -30,26 +30,31 @@ pub(crate) fn check_supported(tls: &Tls) -> Result<()> {
 }
 
 /// Converts the certificates into the client crate's settings. It may block to read the system's trust store.
+///
+/// Returns `None` if the trust settings of a certificate reject it. Only the tunnel can enforce that.
 #[cfg(feature = "tls-aws-lc-rs")]
-pub(super) fn read_options(loader: &lock_net::TlsLoader) -> Result<zookeeper_client::TlsOptions> {
+pub(super) fn read_options(loader: &lock_net::TlsLoader) -> Result<Option<zookeeper_client::TlsOptions>> {
     let files = loader.files().expect("the authenticator has read the files")?;
-    let trusted = match &files.ca {
-        Some(file) => file.text.expose().to_owned(),
-        None => {
-            let certificates = rustls_native_certs::load_native_certs().certs;
-            certificates.into_iter().map(|der| pem::encode(&pem::Pem::new("CERTIFICATE", der.to_vec()))).collect()
-        }
-    };
+    let authorities = lock_net::Authorities::read(files.ca.as_ref())?;
+    if authorities.has_rejections() {
+        return Ok(None);
+    }
+    let mut trusted = encode("CERTIFICATE", authorities.certificates());
+    if let Some(file) = &files.ca {
+        trusted += &encode("X509 CRL", &file.revocation_lists()?);
+    }
     // Discard the parser's own error, since it can quote a private key.
     let invalid = |option: &str| {
         let message = format!("invalid PEM file for {option}: expected certificates or an unencrypted key");
         Error::new(ErrorKind::InvalidConfig, message)
     };
     let options = zookeeper_client::TlsOptions::new().with_pem_ca(&trusted).map_err(|_| invalid("ca"))?;
-    match &files.identity {
-        None => Ok(options),
-        Some((certificate, key)) => {
-            options.with_pem_identity(certificate.text.expose(), key.text.expose()).map_err(|_| invalid("cert or key"))
-        }
-    }
+    let Some((certificate, key)) = &files.identity else { return Ok(Some(options)) };
+    let chain = encode("CERTIFICATE", &certificate.chain()?);
+    options.with_pem_identity(&chain, key.normalized().expose()).map(Some).map_err(|_| invalid("cert or key"))
+}
+
+#[cfg(feature = "tls-aws-lc-rs")]
+fn encode(label: &str, sections: &[impl AsRef<[u8]>]) -> String {
+    sections.iter().map(|der| pem::encode(&pem::Pem::new(label, der.as_ref()))).collect()
 }
