@@ -79,6 +79,8 @@ pub(crate) async fn trust_settings_apply_as_in_openssl(kind: Kind) {
         ("trust ca.pem -addreject clientAuth; trust cert.pem -addreject serverAuth", None),
         ("cat ca.pem; trust ca.pem -addreject serverAuth", None),
         ("trust ca.pem -addreject serverAuth; cat ca.pem", Some(REJECTED)),
+        ("trust ca.pem -addreject serverAuth; openssl x509 -trustout -in ca.pem -key ca.key -days 99", Some(REJECTED)),
+        ("trust middle.pem -addreject serverAuth | sed '3s/^./!/'; trust ca.pem", Some(MALFORMED)),
         ("sed '1s/^/# /' ca.pem", Some(MALFORMED)),
         ("iconv -t UTF-16 ca.pem", Some(MALFORMED)),
     ] {
@@ -89,12 +91,14 @@ pub(crate) async fn trust_settings_apply_as_in_openssl(kind: Kind) {
 pub(crate) async fn the_systems_variables_name_bundles_with_limits() {
     let certificate = certificate().await;
     let service = Deployment::with_tls(Kind::Redis, &certificate).await;
-    let files = "mkdir good large; { cat other.pem; bom; trust ca.pem; } >good/bundle; cp other.pem large; \
+    let files = "mkdir good large unlinked; { cat other.pem; bom; trust ca.pem; } >good/bundle; cp other.pem large; \
+                 cp good/bundle unlinked; ln -s bundle good/$(openssl x509 -noout -hash -in ca.pem).0; \
                  truncate -s 100M good/unrelated large/unrelated";
     assert!(shell(&certificate, files).await);
     for (variable, path, status, message) in [
         ("SSL_CERT_FILE", "good/bundle", 0, ""),
         ("SSL_CERT_DIR", "missing:good", 0, ""),
+        ("SSL_CERT_DIR", "unlinked", 77, "certificate"),
         ("SSL_CERT_FILE", "/dev/zero", 78, "the limit is 16 MiB"),
         ("SSL_CERT_DIR", "large", 77, "the limit is 64 MiB"),
     ] {

@@ -135,7 +135,7 @@ impl Authorities {
                 self.omissions.push(format!("SSL_CERT_DIR is too large: the limit is {MAX_DIRECTORY_MIB} MiB"));
                 break;
             }
-            self.add_path(&path);
+            if is_hash_link(&path) { self.add_path(&path) } else { self.add_plain_certificates(&path) }
         }
     }
 
@@ -146,6 +146,18 @@ impl Authorities {
                 let text = file.normalized();
                 let sections = CertificateDer::pem_slice_iter(text.expose().as_bytes()).flatten().collect();
                 self.add_sections(sections, file.count_certificates(), &file.origin);
+            }
+            Err(error) => self.omissions.push(error.to_string()),
+        }
+    }
+
+    /// Adds a file of `SSL_CERT_DIR` that OpenSSL would not read. As in rustls-native-certs, its plain certificates count.
+    fn add_plain_certificates(&mut self, path: &Path) {
+        match Pem::read(path) {
+            Ok(file) => {
+                let sections = Vec::from_iter(CertificateDer::pem_slice_iter(file.text.expose().as_bytes()).flatten());
+                let total = sections.len();
+                self.add_sections(sections, total, &file.origin);
             }
             Err(error) => self.omissions.push(error.to_string()),
         }
@@ -164,7 +176,10 @@ impl Authorities {
                 continue;
             }
             let certificate = CertificateDer::from(der.to_vec());
-            if is_trusted {
+            // A certificate that was issued again has the key of the rejected one.
+            let has_rejected_key =
+                self.has_rejections() && public_key(&certificate).is_some_and(|key| self.rejected_keys.contains(&key));
+            if is_trusted && !has_rejected_key {
                 // A certificate that cannot be a root can still be pinned.
                 if self.roots.add(certificate.clone()).is_err() {
                     malformed += 1;
@@ -183,4 +198,11 @@ impl Authorities {
             self.omissions.push(format!("{rejected} in {origin} (trust settings exclude server authentication)"));
         }
     }
+}
+
+/// Returns whether a file has a name by which OpenSSL looks up a certificate, such as `5ad8a5d6.0`.
+fn is_hash_link(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let Some((hash, number)) = name.split_once('.') else { return false };
+    hash.len() == 8 && u32::from_str_radix(hash, 16).is_ok() && number.parse::<u32>().is_ok()
 }

@@ -53,13 +53,10 @@ impl Pem {
 
     /// Returns the sections of the type `T`, or an error if one is damaged, as it is while the file is being written.
     pub(super) fn sections<T: PemObject>(&self) -> Result<Vec<T>> {
-        let is_damaged = |text: &Secret| T::pem_slice_iter(text.expose().as_bytes()).any(|section| section.is_err());
-        let text = self.normalized();
-        // Older releases ignore the sections that only the normalized text has, so damage to those is no error.
-        if is_damaged(&text) && is_damaged(&self.text) {
-            return Err(self.invalid(""));
-        }
-        Ok(T::pem_slice_iter(text.expose().as_bytes()).flatten().collect())
+        let parse = |text: &Secret| T::pem_slice_iter(text.expose().as_bytes()).collect::<Result<Vec<_>, _>>();
+        // Older releases ignore the sections that only the normalized text has, so damage to one of those is no error.
+        // But none of them is used then, since the damaged one may reject what another one trusts.
+        parse(&self.normalized()).or_else(|_| parse(&self.text)).map_err(|_| self.invalid(""))
     }
 
     /// Counts the certificates that a person sees. That includes those that are indented, or appended in UTF-16.
