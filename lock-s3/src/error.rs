@@ -43,7 +43,7 @@ pub(crate) enum Correction {
 /// `object_store` would treat every 404 as a missing key.
 pub(crate) fn check(request: &Request<Bytes>, response: &Response<Bytes>) -> Result<()> {
     if response.status().is_success() {
-        return Ok(());
+        return if is_listing(request) { check_page(&String::from_utf8_lossy(response.body())) } else { Ok(()) };
     }
     let body = String::from_utf8_lossy(response.body());
     let failure = Failure {
@@ -59,6 +59,19 @@ pub(crate) fn check(request: &Request<Bytes>, response: &Response<Bytes>) -> Res
     Err(failure.to_error())
 }
 
+fn is_listing(request: &Request<Bytes>) -> bool {
+    request.uri().query().is_some()
+}
+
+/// Fails if a page says that more follow, but not where. `object_store` would take it for the last page.
+fn check_page(page: &str) -> Result<()> {
+    let has_token = element(page, "NextContinuationToken").is_some_and(|token| !token.is_empty());
+    if element(page, "IsTruncated") == Some("true") && !has_token {
+        return Err(malformed("NextContinuationToken"));
+    }
+    Ok(())
+}
+
 /// A response whose status is not a success.
 struct Failure<'a> {
     request: &'a Request<Bytes>,
@@ -71,8 +84,7 @@ struct Failure<'a> {
 
 impl Failure<'_> {
     fn is_missing_key(&self) -> bool {
-        let is_listing = self.request.uri().query().is_some();
-        self.status == 404 && self.code == "NoSuchKey" && !is_listing
+        self.status == 404 && self.code == "NoSuchKey" && !is_listing(self.request)
     }
 
     fn is_conflict(&self) -> bool {

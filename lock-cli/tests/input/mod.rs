@@ -33,6 +33,7 @@ pub(crate) fn register(tests: &mut Tests) {
         command::an_environment_that_is_too_large_is_refused,
         responses::an_endless_response_is_refused,
         responses::a_listing_that_repeats_a_page_ends,
+        responses::a_listing_that_cannot_continue_is_not_complete,
         responses::a_credential_program_may_log_up_to_a_limit,
         text::a_suggested_name_or_path_can_be_pasted,
         text::the_metrics_file_has_the_exact_name,

@@ -49,6 +49,11 @@ pub(crate) async fn a_listing_that_repeats_a_page_ends() {
     }
 }
 
+pub(crate) async fn a_listing_that_cannot_continue_is_not_complete() {
+    let page = "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>";
+    expect("list", &mock::responding(S3, move |_| http("200 OK", page)).await, 69, "no NextContinuationToken").await;
+}
+
 pub(crate) async fn a_credential_program_may_log_up_to_a_limit() {
     let json = r#"echo '{"Version": 1, "AccessKeyId": "a", "SecretAccessKey": "b"}'"#;
     let url = mock::responding(S3, |_| http("404 Not Found", "<Error><Code>NoSuchKey</Code></Error>")).await;
