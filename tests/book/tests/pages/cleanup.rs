@@ -124,7 +124,11 @@ pub(crate) async fn only_leftovers_are_removed(kind: Kind) {
 async fn remove_files(scene: &Scene, removal: &str) {
     scene.run(removal).await;
     assert_eq!(scene.count("ls $root").await, 4);
-    scene.run(&format!("find $root -type d -exec touch -t 202001010000 {{}} +\n{removal}")).await;
+    scene.run("find $root -type d -exec touch -t 202001010000 {} +").await;
+    // BusyBox's grep fails like this.
+    scene.run(&removal.replace("--exclude", "--unknown-option")).await;
+    assert_eq!(scene.count("ls $root").await, 4);
+    scene.run(removal).await;
     assert_eq!(scene.run("ls $root").await, "orders%2Fheld\norders%2Fread\n");
 }
 
