@@ -50,9 +50,20 @@ pub(crate) async fn list(
     prefix: &str,
     after: Option<&LockName>,
 ) -> Result<Page<Holder>> {
+    // A page ends at the name that the index has `PAGE_SIZE` rows later. With a `LIMIT` on the holders instead, the
+    // server would sort all later locks for each page.
     let sql = format!(
-        "SELECT DISTINCT ON (name) {COLUMNS} FROM {schema}.lock_claims
-         WHERE {IS_HELD} AND name >= $1 AND name < $2 AND name > $3 ORDER BY name, token LIMIT {PAGE_SIZE}"
+        "SELECT holder.*, page_end FROM (VALUES (1)) AS one_row
+         LEFT JOIN (
+             SELECT name AS page_end FROM {schema}.lock_claims WHERE name >= $1 AND name > $3
+             ORDER BY name OFFSET {PAGE_SIZE} - 1 LIMIT 1
+         ) AS page ON page_end < $2
+         LEFT JOIN LATERAL (
+             SELECT DISTINCT ON (name) {COLUMNS} FROM {schema}.lock_claims
+             WHERE {IS_HELD} AND name >= $1 AND name < $2 AND name > $3 AND name <= coalesce(page_end, $2)
+             ORDER BY name, token
+         ) AS holder ON true
+         ORDER BY name"
     );
     // UTF-8 never contains the byte 0xff, so the prefix followed by 0xff is an upper bound for all names with that
     // prefix.
@@ -63,11 +74,14 @@ pub(crate) async fn list(
             .bind(after.map_or("", LockName::as_str).as_bytes().to_vec(), Type::BYTEA)
     };
     let rows = dispatcher.query_if(|layout| layout.has_locks, statement).await?;
-    let holders = parse_holders(&rows)?;
-    Ok(match holders.last().map(|last| last.name.clone()) {
-        Some(last) if rows.len() == PAGE_SIZE => Page::and_more(holders, last),
-        _ => Page::last(holders),
-    })
+    let mut page = Page::last(parse_holders(&rows)?);
+    // There is a row even if the page has no holder. Its last column is null on the last page.
+    if let Some(row) = rows.first()
+        && let Some(page_end) = column::<Option<&[u8]>>(Some(row), row.len() - 1)?
+    {
+        page.next = parse_name(page_end).or_else(|| page.items.last().map(|holder| holder.name.clone()));
+    }
+    Ok(page)
 }
 
 pub(crate) async fn force_release(
@@ -90,11 +104,14 @@ fn parse_holders(rows: &[Row]) -> Result<Vec<Holder>> {
     Ok(holders)
 }
 
+fn parse_name(bytes: &[u8]) -> Option<LockName> {
+    str::from_utf8(bytes).ok()?.parse().ok()
+}
+
 /// Parses a row of [`COLUMNS`]. Returns `None` if it has no valid lock name.
 fn parse_holder(row: &Row) -> Result<Option<Holder>> {
     let row = Some(row);
-    let Ok(name_text) = str::from_utf8(column(row, 0)?) else { return Ok(None) };
-    let Ok(name) = name_text.parse() else { return Ok(None) };
+    let Some(name) = column::<Option<&[u8]>>(row, 0)?.and_then(parse_name) else { return Ok(None) };
     let owner: String = column(row, 1)?;
     let token: Option<i64> = column(row, 2)?;
     let is_shared: bool = column(row, 3)?;

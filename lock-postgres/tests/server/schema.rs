@@ -182,6 +182,10 @@ pub(crate) async fn locks_are_listed_in_pages() {
     let readers = "INSERT INTO fencelock.lock_claims SELECT convert_to('b' || n / 2, 'UTF8'), n, now() + '1 hour', \
                    n + 1, n + 1, true FROM generate_series(0, 4999) AS n";
     sql(&server, readers).await;
+    // These fill a whole page, which then has no holder.
+    let expired = "INSERT INTO fencelock.lock_claims SELECT convert_to('b1-' || n, 'UTF8'), n, now(), n, n \
+                   FROM generate_series(1, 2000) AS n";
+    sql(&server, expired).await;
     let holders = locks.list("b").await.unwrap();
     assert!(holders.len() == 2500 && holders.is_sorted_by(|a, b| a.name < b.name));
 }
