@@ -23,7 +23,8 @@ use crate::namespace::Namespace;
 use crate::preflight;
 use crate::watch::Watches;
 
-const PAGE_SIZE: usize = 250;
+/// The same as in kubectl.
+const PAGE_SIZE: usize = 500;
 
 /// A lock backend that stores locks in Kubernetes Leases. `KubernetesBackend::new` takes a [`KubernetesConfig`].
 pub type KubernetesBackend = RecordBackend<LeaseStore>;

@@ -160,7 +160,7 @@ pub(crate) async fn a_listing_has_all_pages() {
     }
     let expires = AtomicBool::new(true);
     let (backend, _) = intercept(&namespace, move |request| {
-        request.head = request.head.replace("limit=250", "limit=2");
+        request.head = request.head.replace("limit=500", "limit=2");
         if !request.head.contains("continue") {
             return None;
         }
