@@ -4,8 +4,7 @@ use std::error::Error as _;
 use std::io;
 use std::path::Path;
 
-use lock_core::internal::shell_word;
-use lock_core::internal::{URL_LIMIT, truncate};
+use lock_core::internal::{URL_LIMIT, shell_word, truncate};
 use lock_core::{Error, ErrorKind};
 use nix::errno::Errno;
 use nix::sys::stat::stat;

@@ -62,8 +62,8 @@ impl LeaseStore {
         Ok(response)
     }
 
-    /// Requests one page of a listing. `token` is empty for the first page. Lowers `page_size` if that many Leases do not
-    /// fit in a response.
+    /// Requests one page of a listing. `token` is empty for the first page. Lowers `page_size` if that many Leases do
+    /// not fit in a response.
     async fn read_page(&self, kind: Kind, token: &str, page_size: &mut usize) -> Result<Response> {
         let mut path = format!("{}?labelSelector={KIND_LABEL}%3D{}", self.namespace.leases, kind.as_str());
         if !token.is_empty() {

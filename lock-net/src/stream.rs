@@ -110,8 +110,8 @@ impl Stream {
         Err(Error::new(ErrorKind::InvalidConfig, format!("cannot use {}: Unix sockets require Unix", path.display())))
     }
 
-    /// Makes the stream fail if more than [`MAX_RESPONSE_MIB`] arrive between two writes. A client crate buffers a whole
-    /// response before the backend sees it, however long the server says that it is.
+    /// Makes the stream fail if more than [`MAX_RESPONSE_MIB`] arrive between two writes. A client crate buffers a
+    /// whole response before the backend sees it, however long the server says that it is.
     #[must_use]
     pub fn with_response_limit(mut self) -> Self {
         self.has_response_limit = true;

@@ -44,8 +44,8 @@ pub(crate) async fn force_release(queue: &Queue<'_>, only: Option<FencingToken>)
     Ok(release)
 }
 
-/// Returns the locks whose names begin with `prefix`, in the order of their names. They are one page, since each further
-/// page would have to list the whole root again.
+/// Returns the locks whose names begin with `prefix`, in the order of their names. They are one page, since each
+/// further page would have to list the whole root again.
 pub(crate) async fn list(
     session: &Session,
     root: &str,

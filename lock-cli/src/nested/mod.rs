@@ -92,6 +92,7 @@ impl Exported {
     }
 }
 
+/// Converts a configuration, and what its backends have resolved, into the command's variables.
 pub(crate) fn export(mut config: Value, resolved: Vec<ResolvedOptions>) -> Exported {
     if let Some(file) = config["password_file"].as_str().and_then(absolute) {
         config["password_file"] = file.into();

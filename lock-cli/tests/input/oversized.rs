@@ -68,10 +68,15 @@ pub(crate) async fn one_record_breaks_no_listing_and_can_be_released(kind: Kind)
 /// Returns a valid record of about 100 KB, with 200 readers.
 fn large_record(name: &str) -> String {
     let about = format!("1700000000000 7 host {}", "x".repeat(400));
-    let reader = |token: u64| json!({ "owner": format!("{token:032x}"), "shared": true, "token": token, "deadline": 4e15 as u64, "about": about });
+    let reader = |token: u64| {
+        let owner = format!("{token:032x}");
+        json!({ "owner": owner, "shared": true, "token": token, "deadline": 4e15 as u64, "about": about })
+    };
     let holders = Vec::from_iter((1..=200).map(reader));
-    json!({ "format": 1, "name": name, "nonce": OWNER, "written": 1, "highest": 200, "holders": holders, "waiter": null })
-        .to_string()
+    let record = json!({
+        "format": 1, "name": name, "nonce": OWNER, "written": 1, "highest": 200, "holders": holders, "waiter": null
+    });
+    record.to_string()
 }
 
 /// The stored data exceeds the limit for one response, or for one record of a page.

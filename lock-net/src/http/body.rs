@@ -7,8 +7,8 @@ use lock_core::{Error, ErrorKind, Result};
 
 use crate::error::response_too_large;
 
-/// The limit is above the largest Kubernetes object, and the largest page of S3 keys. It is kept low because parsed JSON
-/// is many times larger than its text.
+/// The limit is above the largest Kubernetes object, and the largest page of S3 keys. It is kept low because parsed
+/// JSON is many times larger than its text.
 const MAX_MIB: usize = 4;
 
 /// A request extension. If the body of a successful response has more bytes than this, the response is returned with an

@@ -151,7 +151,7 @@ impl Authorities {
         }
     }
 
-    /// Adds a file of `SSL_CERT_DIR` that OpenSSL would not read. As in rustls-native-certs, its plain certificates count.
+    /// Adds the plain certificates in a file of `SSL_CERT_DIR` that OpenSSL would not read, like rustls-native-certs.
     fn add_plain_certificates(&mut self, path: &Path) {
         match Pem::read(path) {
             Ok(file) => {

@@ -34,10 +34,8 @@ pub(super) async fn check(server: &Dialer) -> Option<Finding> {
     let word = |text: &str| shell_word(&truncate(text, URL_LIMIT));
     let mut remedy = format!("use {} and keep the other options", word(&suggested_url));
     if services.len() > 1 {
-        remedy += &format!(
-            "; SERVICE is one of {}",
-            Vec::from_iter(services.iter().take(NAMED_SERVICES).map(|service| word(service))).join(", ")
-        );
+        let names = Vec::from_iter(services.iter().take(NAMED_SERVICES).map(|service| word(service)));
+        remedy += &format!("; SERVICE is one of {}", names.join(", "));
     }
     let error = Error::new(ErrorKind::Unsupported, "the server is a sentinel, which stores no locks");
     Some(Finding::refused("role", error, remedy))

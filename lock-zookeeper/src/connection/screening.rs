@@ -1,6 +1,6 @@
 //! Keeps the client crate away from a server that is not ZooKeeper.
 //!
-//! The crate opens its own socket, takes the first four bytes that it receives for the length of a response, and buffers
+//! The crate opens its own socket, reads the first four bytes that it receives as the length of a response, and buffers
 //! that much. The `HTTP` at the start of a download means 1.2 GB. So the client first sends a four-letter command to
 //! each address. ZooKeeper responds with one line and closes the connection, whether or not the command is enabled.
 use std::collections::HashSet;

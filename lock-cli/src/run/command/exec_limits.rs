@@ -38,7 +38,7 @@ pub(crate) fn check(command: &[OsString], variables: Variables) -> Result<(), Fa
     Ok(())
 }
 
-/// Returns the most that the kernel adds: the path of the program, and for a script its interpreter and that path again.
+/// Returns the most that the kernel adds: the program's path, and for a script its interpreter and that path again.
 fn added_bytes(program: &OsStr) -> usize {
     let directories = env::var_os("PATH").unwrap_or_default();
     let longest_directory = env::split_paths(&directories).map(|directory| directory.as_os_str().len()).max();
