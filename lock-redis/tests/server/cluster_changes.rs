@@ -76,10 +76,10 @@ pub(crate) async fn a_watch_on_an_importing_primary_ends_with_its_failover() {
     soon(cluster.begin_migration(SLOT, 0, 1)).await;
     soon(cluster.move_keys(SLOT, 0, 1)).await;
     let mut watch = backend.watch(&held, Watching::Grant);
-    // The watch reads the key after it has subscribed.
+    // The watch reads the key with a script after it has subscribed. The server has not cached that script yet.
     tokio::select! {
         () = &mut watch => panic!("the watch returned although the lock is held"),
-        _ = soon(cluster.wait_until(1, "CLIENT LIST TYPE pubsub", |clients| clients.contains(" cmd=get "))) => {}
+        _ = soon(cluster.wait_until(1, "CLIENT LIST TYPE pubsub", |clients| clients.contains(" cmd=eval "))) => {}
     }
     cluster.servers()[1].stop().unwrap();
     cluster.command(4, "CLUSTER FAILOVER TAKEOVER").await.unwrap();

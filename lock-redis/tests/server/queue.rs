@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use lock_core::unstable::FirstAttempt;
-use lock_core::{Attempt, Backend, Clock, Contention, ErrorKind, FencingToken, Level, OwnerId};
+use lock_core::{Attempt, Backend, Clock, Contention, ErrorKind, FencingToken, Level, OwnerId, Watching};
 use lock_lab::soon;
 use lock_redis::RedisBackend;
 use redis::Value;
@@ -72,6 +72,8 @@ pub(crate) async fn a_handover_runs_as_many_commands_with_256_waiters_as_with_8(
     let mut counts = Vec::new();
     for waiting in [8, 256] {
         let redis = Redis::start().await;
+        // This loads the script with which a watch reads the lock.
+        soon(redis.backend().watch(&claim("a"), Watching::Turn)).await;
         let first = holder(redis.backend()).await;
         let mut holder = Waiter::queued(redis.backend()).await;
         first.release().await;
@@ -86,8 +88,13 @@ pub(crate) async fn a_handover_runs_as_many_commands_with_256_waiters_as_with_8(
         holder.release().await;
         waiters[0].wait_for_notification().await;
         assert_eq!(waiters[0].request().await, None);
-        let commands = "evalsha publish mget set del pttl pexpire time zadd zrem zrange zrangebyscore";
-        counts.push(join_all(commands.split(' ').map(|command| redis.calls(command))).await);
+        let commands = "evalsha publish mget set del pttl pexpire time zadd zrem zrange zrangebyscore get";
+        let mut calls = redis.calls_of_each(commands).await;
+        // The two waiters that watch the lock may have read it meanwhile, each with a script that runs one GET.
+        let reads = calls.pop().unwrap();
+        assert!(reads <= 2, "{reads} reads with {waiting} waiters");
+        calls[0] -= reads;
+        counts.push(calls);
     }
     assert_eq!(counts[0], counts[1]);
     assert_eq!(counts[0][0], 2, "one release and one acquire");

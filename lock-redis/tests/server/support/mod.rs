@@ -48,9 +48,17 @@ impl Redis {
 
     /// Returns how often the server has executed `command`, for all clients together.
     pub(crate) async fn calls(&self, command: &str) -> u64 {
+        self.calls_of_each(command).await[0]
+    }
+
+    /// Like [`calls`](Self::calls), for several commands at one instant. They are separated by spaces.
+    pub(crate) async fn calls_of_each(&self, commands: &str) -> Vec<u64> {
         let stats: String = self.command("INFO commandstats").await;
-        let stats = stats.lines().find_map(|line| line.strip_prefix(&format!("cmdstat_{command}:calls=")));
-        stats.map_or(0, |stats| stats.split(',').next().unwrap().parse().unwrap())
+        let count = |command| {
+            let stats = stats.lines().find_map(|line| line.strip_prefix(&format!("cmdstat_{command}:calls=")));
+            stats.map_or(0, |stats| stats.split(',').next().unwrap().parse().unwrap())
+        };
+        commands.split(' ').map(count).collect()
     }
 
     /// Returns how many clients are subscribed to `channel`.
