@@ -80,7 +80,7 @@ async fn shows_permits(locks: &Locks, kind: Kind, client: impl Fn() -> LockClien
     assert!(shown.contains(&format!("\n{waiters} waiter")) && !shown.contains("free"), "{shown}");
     assert_eq!(locks.inspect("gpu").await, Value::Null, "the lock of that name is free");
     let released = text(locks, &["release", "--force", "gpu"]).await;
-    assert!(released.contains("is a semaphore") && released.contains("\"gpu/permit/0\""), "{released}");
+    assert!(released.contains("is a semaphore") && released.ends_with("such as gpu/permit/0\n"), "{released}");
     // It has no room for the name of a permit.
     assert!(text(locks, &["inspect", &"x".repeat(512)]).await.ends_with("\" is free\n"));
 }

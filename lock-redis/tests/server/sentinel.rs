@@ -70,7 +70,7 @@ pub(crate) async fn the_sentinels_have_their_own_credentials() {
     assert_eq!(finding(&restricted.preflight(LONG).await, "events").level, Level::Warning);
 
     let misplaced = backend_at(&format!("redis://:s3cret-sentinel@{}", sentinel.address())).preflight(LONG).await;
-    let advice = format!("use redis+sentinel://:PASSWORD@{}/main?sentinel_password=PASSWORD ", sentinel.address());
+    let advice = format!("use 'redis+sentinel://:PASSWORD@{}/main?sentinel_password=PASSWORD' ", sentinel.address());
     assert!(finding(&misplaced, "role").remedy.starts_with(&advice), "{misplaced:?}");
 
     // The sentinel would accept this password, if it were sent there.
