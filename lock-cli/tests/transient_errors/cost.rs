@@ -74,8 +74,9 @@ pub(super) async fn a_short_job_does_little_more_than_lock(kind: Kind) {
         Kind::MySql if env::var_os("LOCK_TEST_MYSQLD").is_some() => (10, 1),
         Kind::MySql => (9, 1),
         Kind::S3 => (18, 5),
-        // Pipelined requests and HTTP/2 frames may or may not share a write.
-        Kind::ZooKeeper => (15, 1),
+        // Pipelined requests and HTTP/2 frames may or may not share a write. The first connection to ZooKeeper only
+        // checks the server's protocol.
+        Kind::ZooKeeper => (15, 2),
         _ => (30, 1),
     };
     assert!(traffic.requests <= requests && traffic.connections <= connections, "{traffic:?}");
