@@ -1,4 +1,4 @@
-//! Suggests a replacement when a URL uses an option that belongs to a different backend.
+//! Suggests a replacement when a URL uses an option that belongs to a different backend, or to the configuration.
 
 /// The options that select a set of locks on a server.
 const LOCATION: &[&str] = &["prefix", "lock_schema", "schema", "namespace"];
@@ -18,6 +18,19 @@ const TLS_SETTINGS: [&[&str]; 5] = [
 /// The options that select a database.
 const DATABASE: &[&str] = &["db", "dbname", "database"];
 
+/// The fields of a configuration that some backends, or all, do not accept in a URL. `namespace` is in [`LOCATION`].
+const FIELDS: &[&str] = &[
+    "ttl",
+    "wait",
+    "op_timeout",
+    "connect_timeout",
+    "label",
+    "token_offset",
+    "require",
+    "migrate_to",
+    "takeover_delay",
+];
+
 /// What a backend reads from its URLs.
 pub(super) struct Accepted<'a> {
     pub(super) options: &'a [&'static str],
@@ -31,6 +44,9 @@ impl Accepted<'_> {
     pub(super) fn equivalent(&self, unknown: &str) -> Option<String> {
         if LOCATION.contains(&unknown) {
             return Some(self.location_advice());
+        }
+        if let Some(field) = FIELDS.iter().find(|field| **field == unknown.replace('-', "_")) {
+            return Some(format!("{field} is a field of the configuration, beside url, and not a part of the URL"));
         }
         let group = TLS_SETTINGS.into_iter().chain([TLS_MODE, DATABASE]).find(|group| group.contains(&unknown))?;
         if let Some(option) = self.option_in(group) {

@@ -23,6 +23,15 @@ const KEY_PERMISSION: Rejection =
     Rejection::new(ErrorKind::Denied, "; allow the keys of the prefix in the user's ACL, or set prefix=");
 const NOT_IN_SCRIPTS: Rejection =
     Rejection::new(ErrorKind::Unsupported, "; the server has to allow TIME in scripts, and for lock_delay also INFO");
+// The errors of the next two do not say which of a script's commands they are about.
+const DENIED_IN_SCRIPT: Rejection = Rejection::new(
+    ErrorKind::Denied,
+    "; the user's ACL has to allow TIME and the commands for keys: lockctl doctor names the missing ones",
+);
+const UNKNOWN_IN_SCRIPT: Rejection = Rejection::new(
+    ErrorKind::Unsupported,
+    "; the server has to provide TIME and the commands for keys: lockctl doctor names the missing ones",
+);
 const TRANSIENT: Rejection = Rejection::new(ErrorKind::Unavailable, "");
 
 const FORBIDDEN_IN_SCRIPT: &str = "not allowed from script";
@@ -166,6 +175,7 @@ impl<'a> ErrorResponse<'a> {
             // These arms match only the start of the message, because a proxy's own error can contain the same words
             // further on. Over TLS, or with a database other than 0, `maxclients` can show as a closed connection.
             "ERR" if self.starts_with(&["max number of clients"]) => TRANSIENT,
+            "ERR" if self.starts_with(&["the user executing the script cant run"]) => DENIED_IN_SCRIPT,
             "ERR" if self.starts_with(&["the user executing the script", "acl failure"]) => PERMISSION,
             "ERR" if self.starts_with(&["this instance has cluster support disabled", "unknown command cluster"]) => {
                 Rejection::new(
@@ -177,9 +187,8 @@ impl<'a> ErrorResponse<'a> {
                 ErrorKind::Unsupported,
                 "; for a sentinel, use redis+sentinel://host/SERVICE, and for a proxy, proxy=true",
             ),
-            _ if self.is_unknown_command("") || self.starts_with(&["unknown redis command"]) => {
-                Rejection::new(ErrorKind::Unsupported, "")
-            }
+            _ if self.is_unknown_command("") => Rejection::new(ErrorKind::Unsupported, ""),
+            _ if self.starts_with(&["unknown redis command"]) => UNKNOWN_IN_SCRIPT,
             // Some hosted services forbid more commands in scripts than Redis does.
             "ERR" if self.mentions(&[FORBIDDEN_IN_SCRIPT]) => NOT_IN_SCRIPTS,
             "ERR" if self.starts_with(&["protocol error:"]) => Rejection::new(ErrorKind::Unexpected, ""),

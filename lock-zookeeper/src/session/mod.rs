@@ -157,6 +157,9 @@ impl Session {
         self.touch();
         let Ok(response) = finished else {
             let state = if self.is_connected() { "" } else { " while reconnecting" };
+            if let Some(obstacle) = self.reconnector.obstacle() {
+                last_error = format!(": {obstacle}");
+            }
             let message = format!("request timed out after {limit:?}{state}{last_error}");
             return Err(Error::new(ErrorKind::Unavailable, message));
         };

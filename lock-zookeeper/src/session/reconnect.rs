@@ -38,7 +38,8 @@ pub(crate) struct Reconnector {
 
 enum State {
     Connected(Arc<Connection>),
-    Reconnecting,
+    /// Has the error of the last attempt, if one has failed.
+    Reconnecting(Option<Error>),
     Ended(Error),
 }
 
@@ -62,6 +63,14 @@ impl Reconnector {
         }
     }
 
+    /// Returns why the session has not reconnected yet, if that is known.
+    pub(crate) fn obstacle(&self) -> Option<Error> {
+        match &*self.state.borrow() {
+            State::Reconnecting(error) => error.clone(),
+            _ => None,
+        }
+    }
+
     pub(crate) fn has_ended(&self) -> bool {
         matches!(*self.state.borrow(), State::Ended(_))
     }
@@ -73,7 +82,7 @@ impl Reconnector {
             match &*self.state.borrow() {
                 State::Connected(connection) if connection.is_connected() => return Ok(Arc::clone(connection)),
                 State::Ended(error) => return Err(error.clone()),
-                State::Connected(_) | State::Reconnecting => {}
+                State::Connected(_) | State::Reconnecting(_) => {}
             }
             // This cannot fail: `self` owns the sender.
             let _ = state.changed().await;
@@ -89,7 +98,7 @@ impl Reconnector {
             };
             connection.disconnected().await;
 
-            self.state.send_replace(State::Reconnecting);
+            self.state.send_replace(State::Reconnecting(None));
             self.ensemble.mark_suspect(connection.route.server);
             let previous = self.ensemble.servers[connection.route.server].to_string();
             let session = connection.client.session().clone();
@@ -135,6 +144,7 @@ impl Reconnector {
             Err(error) => {
                 // Rejected credentials are retried too, since they may be in the middle of a rotation.
                 self.ensemble.log.failed(&error);
+                self.state.send_replace(State::Reconnecting(Some(error)));
                 return Ok(None);
             }
         };
