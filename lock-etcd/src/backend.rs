@@ -1,5 +1,6 @@
 //! The `Backend` implementation and its capabilities.
 use std::fmt;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::connection::handshake::Dialer;
 use crate::keys::Keys;
 use crate::lease::Leases;
 use crate::protocol::extension_batch::ExtensionBatches;
-use crate::protocol::{acquire, extend, release};
+use crate::protocol::{acquire, dry_run, extend, release};
 use crate::store::Store;
 use crate::watermark::LastValues;
 use crate::{EtcdConfig, inspect, list, preflight, watch, watermark};
@@ -86,6 +87,9 @@ impl Backend for EtcdBackend {
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         let timeouts = self.store.cluster.dialer.timeouts.get();
         let _permit = wait_for_permit(&self.acquire_permits, timeouts, self.needs_connection()).await?;
+        if claim.is_health_check() {
+            return dry_run::acquire(&self.store, claim).await;
+        }
         acquire::acquire(&self.store, &self.leases, claim).await
     }
 
@@ -94,10 +98,16 @@ impl Backend for EtcdBackend {
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
+        if claim.is_health_check() {
+            return Ok(Extension::extended(claim.ttl));
+        }
         extend::extend(&self.store, &self.leases, &self.extensions, claim).await
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
+        if claim.is_health_check() {
+            return Ok(Release::Released);
+        }
         release::release(&self.store, &self.leases, claim).await
     }
 
@@ -110,6 +120,9 @@ impl Backend for EtcdBackend {
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
+        if claim.is_health_check() {
+            return pending().await;
+        }
         watch::watch(&self.store, claim, what).await;
     }
 

@@ -56,6 +56,9 @@ impl Locks {
 
     pub(crate) fn acquire(&self, claim: &Claim) -> Result<Attempt> {
         let root = Root::open_or_create(&self.config)?;
+        if claim.is_health_check() {
+            root.check_creation()?;
+        }
         let directory = LockDirectory::open_or_create(&root, &claim.name)?;
         let result = with_request(claim, |request| run_steps(protocol::acquire(&directory, request)));
         // After an `Unavailable` error, the claim may hold the lock, so its deadline has to stay published.

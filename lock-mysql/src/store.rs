@@ -108,6 +108,11 @@ impl Store for TableStore {
         self.table.pool.dialer.writes_check_read_only()
     }
 
+    async fn check_creation(&self) -> Result<()> {
+        let [insert, _update, _delete] = sql::permission_checks();
+        self.table.change(&insert).await.map(drop)
+    }
+
     async fn preflight(&self) -> Vec<Finding> {
         preflight::check(&self.table).await.unwrap_or_else(|error| vec![Finding::refused("connection", error, "")])
     }

@@ -72,6 +72,9 @@ impl<S: Store> Backend for RecordBackend<S> {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        if claim.is_health_check() {
+            self.driver.store.check_creation().await.map_err(Error::without_effect)?;
+        }
         let Outcome::Acquire(attempt) = self.batcher.call(Operation::Acquire, claim).await? else { unreachable!() };
         Ok(attempt)
     }
@@ -87,6 +90,10 @@ impl<S: Store> Backend for RecordBackend<S> {
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
         let Outcome::Release(release) = self.batcher.call(Operation::Release, claim).await? else { unreachable!() };
+        if claim.is_health_check() {
+            // The next check has to create its record, as a new lock does. A quota may forbid only that.
+            self.driver.records.cleanup.delete_if_emptied(Kind::Lock.key(&claim.name)).await;
+        }
         Ok(release)
     }
 

@@ -72,6 +72,12 @@ impl<S: Store> Cleanup<S> {
         }
     }
 
+    /// Deletes the record now, if it would be deleted after the reuse period.
+    pub(crate) async fn delete_if_emptied(&self, key: Key) {
+        let Some(EmptyRecord { version, .. }) = lock(&self.emptied).remove(&key) else { return };
+        delete(&*self.store, vec![Deletion { key, version }]).await;
+    }
+
     pub(crate) fn usage(&self) -> Usage {
         let Self { emptied, task, store: _ } = self;
         // If `close` runs out of time, it leaves the remaining records to the sweeps of other clients.

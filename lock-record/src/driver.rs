@@ -96,7 +96,7 @@ pub(crate) struct Driver<S: Store> {
     pub(crate) store: Arc<S>,
     pub(crate) timeouts: Mutex<Timeouts>,
     id: u32,
-    records: Arc<StoreAccess<S>>,
+    pub(crate) records: Arc<StoreAccess<S>>,
     arbiter: Arbiter<S>,
     latency: Mutex<Latency>,
     last_writes: Mutex<LastWrites<S::Version>>,

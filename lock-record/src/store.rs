@@ -87,6 +87,13 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         false
     }
 
+    /// Fails if the store would replace a record, but not create one. A health check calls this, since its own record
+    /// remains in a store that cannot delete.
+    #[doc(hidden)]
+    async fn check_creation(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Checks that the server is reachable and safe for locks. It runs whenever a client connects, so its duration adds
     /// to that of every short job.
     async fn preflight(&self) -> Vec<Finding> {

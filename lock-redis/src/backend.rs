@@ -227,6 +227,10 @@ impl Backend for RedisBackend {
     fn shard(&self, name: &LockName) -> Option<usize> {
         self.router.shard(name)
     }
+
+    async fn shard_suffixes(&self) -> Result<Vec<String>> {
+        self.router.shard_suffixes().await
+    }
 }
 
 /// Returns the assumption under which this configuration guarantees mutual exclusion.

@@ -44,6 +44,11 @@ pub(crate) fn tag_for(slot: u16) -> u32 {
     TAGS[usize::from(slot)]
 }
 
+/// Returns a suffix that puts a lock into `slot`, unless its name or the prefix already has a hash tag.
+pub(crate) fn suffix_for(slot: u16) -> String {
+    format!(" {{{}}}", tag_for(slot))
+}
+
 /// Returns the slots that are in both ranges, if there are any.
 pub(crate) fn intersection(one: &RangeInclusive<u16>, other: &RangeInclusive<u16>) -> Option<RangeInclusive<u16>> {
     let start = *one.start().max(other.start());

@@ -80,6 +80,9 @@ impl Server {
 
     pub(crate) async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
         let acquire = |may_have_run| async move {
+            if claim.is_health_check() {
+                Box::pin(preflight::lock_delay::check_is_over(&self.connector.get().await?)).await?;
+            }
             let mut attempt = self.requests().await?.acquire(claim).await?;
             if may_have_run || was_resent(claim) {
                 resent::record(&mut attempt);

@@ -11,6 +11,7 @@ use crate::connection::CLOSE_TIMEOUT;
 use crate::protocol::acquire::Acquirer;
 use crate::protocol::extend_release::{extend, release};
 use crate::protocol::queue::Queue;
+use crate::protocol::znode_names::lock_path;
 use crate::session::pool::SessionPool;
 use crate::session::timeout_and_ttl::SessionTimeout;
 use crate::{ZooKeeperConfig, inspect, preflight, watch, watermark};
@@ -78,7 +79,14 @@ impl Backend for ZooKeeperBackend {
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        release(&self.sessions, &self.root, claim).await
+        let released = release(&self.sessions, &self.root, claim).await?;
+        // The next check has to create its znode, as a new lock does. The root's ACL applies only to that.
+        if claim.is_health_check()
+            && let Some(session) = self.sessions.connected()
+        {
+            self.acquirer.containers.delete_trial(&session, &lock_path(&self.root, &claim.name)).await;
+        }
+        Ok(released)
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {

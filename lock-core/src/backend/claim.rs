@@ -14,6 +14,23 @@ use crate::{
 /// hexadecimal digits.
 pub(crate) const TRIAL_PREFIX: &str = "trial of ";
 
+/// How many names a trial lock that is acquired again and again can have. The number is limited because some backends
+/// keep data for each name that was ever locked.
+pub(crate) const TRIAL_NAMES: u8 = 64;
+
+/// Returns one of those names.
+pub(crate) fn trial_name(number: u8) -> String {
+    format!("{TRIAL_PREFIX}{number:032x}")
+}
+
+/// What a claim is made for. Its name does not show that, since an application could choose the name of a trial lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Application,
+    Preflight,
+    HealthCheck,
+}
+
 /// One owner's request for a lock, together with its current state. It is passed to every call for that acquisition.
 ///
 /// The core creates and updates the claim, and the backend reads it. It contains everything that a call needs, so a
@@ -51,9 +68,7 @@ pub struct Claim {
     pub place: Option<Place>,
     /// When the claim was created, by this host's wall clock.
     pub(crate) created: SystemTime,
-    /// Whether this is a claim on a trial lock. `TRIAL_PREFIX` in the name does not prove that, since an application
-    /// could choose such a name too.
-    pub(crate) is_trial: bool,
+    pub(crate) purpose: Purpose,
 }
 
 impl Claim {
@@ -77,7 +92,7 @@ impl Claim {
             token: None,
             above: None,
             place: None,
-            is_trial: false,
+            purpose: Purpose::Application,
         }
     }
 
@@ -87,13 +102,20 @@ impl Claim {
     pub fn on_trial() -> Self {
         let name = LockName::new(format!("{TRIAL_PREFIX}{}", OwnerId::random())).expect("the name is valid");
         // The TTL is short, in case the release fails.
-        Self { is_trial: true, ..Self::new(name, Duration::from_secs(10)) }
+        Self { purpose: Purpose::Preflight, ..Self::new(name, Duration::from_secs(10)) }
     }
 
-    /// Returns whether [`on_trial`](Self::on_trial) has created the claim.
+    /// Returns whether [`on_trial`](Self::on_trial) or a health check has created the claim.
     #[doc(hidden)]
     pub fn is_trial(&self) -> bool {
-        self.is_trial
+        self.purpose != Purpose::Application
+    }
+
+    /// Returns whether a [health check](crate::LockClient::check_health) has created the claim. Its lock protects
+    /// nothing, so a backend need not store the grant. It must fail if it would reject an application's claim.
+    #[doc(hidden)]
+    pub fn is_health_check(&self) -> bool {
+        self.purpose == Purpose::HealthCheck
     }
 
     /// Returns the information to store with a waiter. Its `since` field is the time at which the wait began.

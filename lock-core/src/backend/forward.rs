@@ -116,4 +116,8 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
     fn shard(&self, name: &LockName) -> Option<usize> {
         (**self).shard(name)
     }
+
+    async fn shard_suffixes(&self) -> Result<Vec<String>> {
+        (**self).shard_suffixes().await
+    }
 }

@@ -36,13 +36,14 @@ pub use self::call_scope::{CallScope, report_progress};
 #[expect(deprecated)]
 pub use self::capabilities::Ceiling;
 pub use self::capabilities::{Capabilities, ExpiryClock, Fencing, Notice, Order, Restart, Scope, TtlChange, TtlPer};
-pub(crate) use self::claim::TRIAL_PREFIX;
 pub use self::claim::{About, Claim, Mode, Place};
+pub(crate) use self::claim::{Purpose, TRIAL_NAMES, TRIAL_PREFIX, trial_name};
 pub use self::finding::{Depth, Finding, Level, Weakness};
 pub use self::holder::Holder;
 pub use self::listing::ListingLimits;
 pub(crate) use self::listing::{Listed, read_pages};
 pub use self::memory::MemoryBackend;
+pub use self::namespace::{MARKER as NAMESPACE_MARKER, split_namespace};
 pub(crate) use self::namespace::{Namespaced, is_in_namespace};
 pub use self::permits::wait_for_permit;
 pub use self::resolved_options::ResolvedOptions;
@@ -352,6 +353,14 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
     #[doc(hidden)]
     fn shard(&self, name: &LockName) -> Option<usize> {
         self.wrapped_backend()?.shard(name)
+    }
+
+    /// Returns a suffix for each shard, which puts a lock into that shard if it is appended to the lock's name. A
+    /// health check acquires a lock with each suffix. By default there is one, which is empty.
+    #[doc(hidden)]
+    async fn shard_suffixes(&self) -> Result<Vec<String>> {
+        let Some(backend) = self.wrapped_backend() else { return Ok(vec![String::new()]) };
+        backend.shard_suffixes().await
     }
 }
 

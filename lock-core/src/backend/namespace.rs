@@ -14,13 +14,19 @@ use crate::{
     Release, Result, Watching,
 };
 
-const MARKER: &str = "@ns:";
+/// The start of the stored name of every lock in a namespace.
+pub const MARKER: &str = "@ns:";
 
 const MAX_BYTES: usize = 64;
 
 /// Returns whether a stored name belongs to a namespace.
 pub(crate) fn is_in_namespace(name: &LockName) -> bool {
     name.as_str().starts_with(MARKER)
+}
+
+/// Splits a stored name into its namespace and the name within it. Returns `None` for a name without a namespace.
+pub fn split_namespace(stored_name: &str) -> Option<(&str, &str)> {
+    stored_name.strip_prefix(MARKER)?.split_once('/')
 }
 
 #[derive(Debug)]

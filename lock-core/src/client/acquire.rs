@@ -1,5 +1,6 @@
 //! The methods of [`Lock`] that return a guard.
 use std::pin::Pin;
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,7 +8,8 @@ use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
 use super::options::check_ttl;
-use super::{gone, with_takeover};
+use super::{AcquireSpan, gone, with_takeover};
+use crate::backend::Purpose;
 use crate::clock::NEVER;
 use crate::keeper::{Keeper, Outcome, Ticket};
 use crate::lease::HoldOptions;
@@ -145,12 +147,14 @@ impl Lock {
     }
 
     async fn request(&self, attempts: Attempts) -> Result<Option<LockGuard>> {
+        let span = AcquireSpan::open(slice::from_ref(self));
         let wait = self.metrics.begin_wait();
         let outcome = match with_takeover(self, attempts, |lock| lock.reserve(attempts)).await {
             Ok(Some(guard)) => guard.receive().map(|()| Some(guard)),
             not_granted => not_granted,
         };
         wait.finish(&outcome);
+        span.finish(&outcome, |guard| guard);
         outcome
     }
 
@@ -217,6 +221,9 @@ impl Lock {
         };
         let mut claim = Claim::of(context.new_owner(), About::of(context.process.id), name, self.options.ttl());
         claim.mode = mode;
+        if self.options.is_health_check {
+            claim.purpose = Purpose::HealthCheck;
+        }
         claim.may_queue = matches!(attempts, Attempts::Until(_));
         claim.about.label.clone_from(&self.options.label);
         let retry_period = context.service.timeouts.retry_period();

@@ -131,6 +131,7 @@ impl LockGuard {
 impl LockClient {
     blocking_forms! {
         list_blocking => list(prefix: &str) -> Vec<Holder>;
+        check_health_blocking => check_health(timeout: Duration) -> ();
         preflight_blocking => preflight() -> Vec<Finding>;
     }
 

@@ -1,4 +1,5 @@
 use std::sync::Arc;
+use std::sync::atomic::AtomicU8;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -267,8 +268,12 @@ impl LockClientBuilder {
         context.is_on_external_runtime = self.runtime.is_some();
         context.settings.has_stop_margin = self.has_stop_margin;
         let background = Background::new(Arc::new(context), self.runtime);
-        LockClient {
-            inner: Arc::new(Inner { background, defaults: self.options, takeover_listener: self.takeover_listener }),
-        }
+        let inner = Inner {
+            background,
+            defaults: self.options,
+            takeover_listener: self.takeover_listener,
+            trial_number: AtomicU8::new(0),
+        };
+        LockClient { inner: Arc::new(inner) }
     }
 }

@@ -44,6 +44,14 @@ impl Lock {
         Self { client, name, options, metrics }
     }
 
+    /// Returns the trial lock of a health check. It has the client's options, and records no metrics.
+    pub(super) fn for_health_check(client: &LockClient, name: String) -> Self {
+        client.inner.background.flush_at_exit();
+        let options = LockOptions { is_health_check: true, ..client.inner.defaults.clone() };
+        let name = LockName::from_ref(&name).map_err(|_| name);
+        Self { client: client.clone(), name, options, metrics: client.context().metrics.unrecorded() }
+    }
+
     /// Returns the name that was passed to [`LockClient::lock`], even if it is invalid.
     pub fn name(&self) -> &str {
         match &self.name {

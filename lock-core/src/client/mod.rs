@@ -5,10 +5,12 @@ mod block_on;
 mod blocking;
 mod builder;
 mod guard;
+mod health;
 mod lock;
 mod options;
 mod run;
 mod shutdown;
+mod spans;
 mod spawn;
 mod takeover;
 mod task;
@@ -17,6 +19,7 @@ mod watermarks;
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU8;
 
 use crate::backend::{Depth, Listed, read_pages};
 use crate::keeper::{Background, ClientContext};
@@ -30,7 +33,8 @@ pub use self::builder::LockClientBuilder;
 pub use self::guard::LockGuard;
 pub use self::lock::Lock;
 pub(crate) use self::options::{LABEL_MAX, LockOptions};
-pub(crate) use self::run::run_under;
+pub(crate) use self::run::{run_under, run_without_span};
+pub(crate) use self::spans::AcquireSpan;
 pub use self::spawn::Finished;
 pub(crate) use self::spawn::spawn_under;
 pub(crate) use self::takeover::{take_over, with_takeover};
@@ -63,6 +67,8 @@ struct Inner {
     /// The options that a new lock starts with.
     defaults: LockOptions,
     takeover_listener: Listener,
+    /// The number in the name of the next health check's trial lock.
+    trial_number: AtomicU8,
 }
 
 impl LockClient {
@@ -174,6 +180,8 @@ impl LockClient {
 
     /// Checks whether the service is suitable for locks with the client's [TTL](LockClientBuilder::ttl). If the backend
     /// has no preflight checks, this only checks that the service responds.
+    ///
+    /// A check that fails is a finding, and not an error. For a probe, use [`check_health`](Self::check_health).
     ///
     /// # Errors
     ///

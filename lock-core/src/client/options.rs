@@ -25,6 +25,7 @@ pub(crate) struct LockOptions {
     /// Whether the service has just responded to the same caller. If so, the service is known to be available, and a
     /// wait that ends during the first request fails with `Timeout` instead of `Unavailable`.
     pub(crate) follows_response: bool,
+    pub(crate) is_health_check: bool,
     pub(crate) label: Option<String>,
     /// The name of a periodic job, which selects the record of its last period.
     pub(crate) job: Option<Arc<str>>,

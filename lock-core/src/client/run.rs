@@ -7,7 +7,9 @@ use std::task::Poll;
 use std::{slice, thread};
 
 use futures_util::FutureExt;
+use tracing::Instrument;
 
+use super::spans::HoldSpan;
 use crate::lease::first_loss;
 use crate::{Error, Lease, Lock, LockGuard, LossReason, Result};
 
@@ -58,9 +60,19 @@ impl Lock {
     }
 }
 
+/// Calls [`run_without_span`] in the span `lock.hold`.
+pub(crate) async fn run_under<B: Future>(
+    guards: &[LockGuard],
+    delays_release: bool,
+    body: impl FnOnce() -> B,
+) -> Result<B::Output> {
+    let hold = HoldSpan::open(guards);
+    run_without_span(guards, delays_release, body).instrument(hold.span.clone()).await
+}
+
 /// Runs `body` while all `guards` are held, and then releases them. If a lock is lost before the body finishes, this
 /// returns an error without releasing the guards, and the caller has to drop them.
-pub(crate) async fn run_under<B: Future>(
+pub(crate) async fn run_without_span<B: Future>(
     guards: &[LockGuard],
     delays_release: bool,
     body: impl FnOnce() -> B,

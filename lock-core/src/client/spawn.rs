@@ -7,10 +7,11 @@ use std::{mem, thread};
 use futures_util::FutureExt;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use tracing::Instrument;
+use tracing::{Instrument, Span};
 
 use super::block_on;
 use super::run::until_lost;
+use super::spans::HoldSpan;
 use crate::base::is_runtime_shutting_down;
 use crate::keeper::is_client_thread;
 use crate::{Error, ErrorKind, Lease, LockGuard, LossReason, Release, Result};
@@ -107,16 +108,21 @@ where
 {
     let leases = Vec::from_iter(guards.iter().map(LockGuard::lease));
     let (sender, receiver) = oneshot::channel();
+    let hold = HoldSpan::open(&guards);
     let started = check_held(&guards).and_then(|()| {
-        let body = body();
+        let body = hold.span.in_scope(body);
         let in_use = InUse(guards);
-        start_task(async move {
+        start_task(hold.span.clone().or_current(), async move {
             let run_and_drop = async { until_lost(&in_use.0, pin!(body)).await };
             // `until_lost` catches a panic in a poll of the body. This also catches one in its destructor.
             let caught = AssertUnwindSafe(run_and_drop).catch_unwind().await;
             let output = caught.unwrap_or_else(|panic| Ok(Err(panic)));
-            // The caller waits for the releases, so that it gets the value even if this task's runtime shuts down now.
-            let _ = sender.send((output, in_use.release()));
+            // The caller waits for the releases itself, so that it gets the value even if this runtime shuts down now.
+            let releases = in_use.release().shared();
+            let _ = sender.send((output, releases.clone()));
+            // The span ends with the releases, whenever the caller polls its future.
+            releases.await;
+            drop(hold);
         })
     });
     async move {
@@ -142,8 +148,8 @@ fn check_held(guards: &[LockGuard]) -> Result<()> {
     }
 }
 
-fn start_task(task: impl Future<Output = ()> + Send + 'static) -> Result<()> {
-    let task = task.in_current_span();
+fn start_task(span: Span, task: impl Future<Output = ()> + Send + 'static) -> Result<()> {
+    let task = task.instrument(span);
     if !is_client_thread()
         && let Ok(runtime) = Handle::try_current()
     {

@@ -190,7 +190,10 @@ async fn send(
     }
     let response = record(context, metrics, operation, claim.try_acquire_on(backend)).await;
     let response = response.map(|attempt| holder::limit_grant(attempt, &context.settings.capabilities));
-    if let Ok(attempt) = &response {
+    // The token of a health check protects nothing, and need not come from the service.
+    if let Ok(attempt) = &response
+        && !claim.is_health_check()
+    {
         context.highest_tokens.record_attempt(&claim.name, attempt);
     }
     Event::AcquireResponse(response)

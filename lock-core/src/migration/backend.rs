@@ -1,4 +1,5 @@
 //! The composite backend of a migrating client.
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use futures_util::future::{join, select};
 
 use super::capabilities::weaker;
 use super::claim_state::State;
+use super::pair::Pair;
 use super::preflight;
 use super::services::Services;
 use crate::backend::Depth;
@@ -164,5 +166,10 @@ impl Backend for MigrationBackend {
 
     fn shard(&self, name: &LockName) -> Option<usize> {
         self.services.both().iter().find_map(|service| service.backend.shard(name))
+    }
+
+    async fn shard_suffixes(&self) -> Result<Vec<String>> {
+        let Pair { old, new } = self.services.on_both(|backend| backend.shard_suffixes()).await?;
+        Ok(Vec::from_iter(BTreeSet::from_iter([old, new].concat())))
     }
 }

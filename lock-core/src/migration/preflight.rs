@@ -6,12 +6,8 @@ use futures_util::future::join;
 use super::copies;
 use super::record::NO_SWITCH;
 use super::services::{Service, Services};
-use crate::backend::{Depth, TRIAL_PREFIX};
+use crate::backend::{Depth, TRIAL_NAMES, trial_name};
 use crate::{Attempt, Claim, Error, ErrorKind, Finding, Level, LockName, Result, TtlPer, report_progress};
-
-/// How many names the trial lock can have. The number is limited because some backends keep data for each name that was
-/// ever locked.
-const TRIAL_NAMES: u8 = 64;
 
 /// Checks both services, and then the migration. The quick checks write no record.
 pub(super) async fn run(services: &Services, ttl: Duration, depth: Depth) -> Vec<Finding> {
@@ -93,7 +89,7 @@ async fn acquire_trial(service: &Service, ttl: Duration) -> Result<Claim> {
     let first = fastrand::u8(..TRIAL_NAMES);
     for number in (first..TRIAL_NAMES).chain(0..first) {
         let mut claim = Claim::on_trial();
-        claim.name = LockName::new(format!("{TRIAL_PREFIX}{number:032x}"))?;
+        claim.name = LockName::new(trial_name(number))?;
         // If TTLs belong to sessions, use the client's TTL, since any other TTL would need a second session.
         claim.ttl = if capabilities.ttl_per == TtlPer::Session { ttl } else { claim.ttl.min(capabilities.ttl_max) };
         let attempt = service.call(|backend| backend.try_acquire(&claim)).await?;

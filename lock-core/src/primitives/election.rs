@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Observer;
 use crate::base::lock;
-use crate::client::{block_on, run_under};
+use crate::client::{block_on, run_without_span};
 use crate::keeper::Observable;
 use crate::telemetry::Role;
 use crate::{ErrorKind, Lease, Lock, LockClient, Result};
@@ -193,6 +193,7 @@ impl Election {
         // An election has no `min_hold`.
         let delays_release = false;
         let work_until_resigned = || self.has_resigned.unless_set(|| work(guard.lease()));
-        run_under(slice::from_ref(&guard), delays_release, work_until_resigned).await
+        // A term can last for weeks. Under a span for it, all of the leader's work would be one trace that never ends.
+        run_without_span(slice::from_ref(&guard), delays_release, work_until_resigned).await
     }
 }

@@ -9,8 +9,8 @@ use super::metric_names::{
     OLDEST_AGE, PERMITS_HELD, RELEASES, SET_ACQUISITIONS, SHED, SKIPS, WAIT_DURATION, WAITERS, describe,
 };
 use super::oldest_hold::{AgeGauge, Entry, refresh_ages};
-use super::{JobFailure, Operation, Role, Skip};
-use crate::{BootTime, Clock, ErrorKind, LockName, LossReason, Release, Result};
+use super::{Acquisition, JobFailure, Operation, Role, Skip};
+use crate::{BootTime, Clock, LockName, LossReason, Release, Result};
 
 static METADATA: Metadata<'_> = Metadata::new("lock_core", Level::INFO, Some(module_path!()));
 
@@ -33,6 +33,9 @@ pub(crate) struct Metrics {
 /// The series of a set of locks.
 #[derive(Clone)]
 pub(crate) struct SetMetrics(Arc<Acquisitions>);
+
+/// A counter for each [`Acquisition`].
+type Acquisitions = [Counter; Acquisition::ALL.len()];
 
 /// Every series is registered up front, so that it starts at zero. Otherwise a counter's first event would be lost,
 /// since Prometheus's `increase()` misses the first sample.
@@ -69,7 +72,6 @@ macro_rules! counters {
     };
 }
 
-counters!(Acquisitions { acquired, contended, timeout, cancelled, unavailable, error });
 counters!(Extensions { extended, lost, failed });
 counters!(Releases { released, not_held, failed });
 counters!(Shed { acquire, release });
@@ -85,7 +87,7 @@ pub(crate) struct Wait<'a> {
 /// A call that acquires locks. Dropping it counts its outcome.
 pub(crate) struct Call<'a> {
     counters: &'a Acquisitions,
-    outcome: &'a Counter,
+    outcome: Acquisition,
 }
 
 /// Counts a lock as held by the application, for as long as this value exists.
@@ -125,6 +127,11 @@ impl ClientMetrics {
         }
     }
 
+    /// Returns metrics that record nothing.
+    pub(crate) fn unrecorded(&self) -> Metrics {
+        self.register(&NoopRecorder, None)
+    }
+
     /// Registers the gauge of `role`, and returns a copy of `metrics` that also counts holds in that gauge.
     pub(crate) fn in_role(&self, metrics: &Metrics, role: Role, name: Option<&LockName>) -> Metrics {
         let metric = match role {
@@ -139,8 +146,8 @@ impl ClientMetrics {
     /// Registers the series of a set of locks. `name` is the set's first lock name in sort order.
     pub(crate) fn for_set(&self, name: Option<&LockName>) -> SetMetrics {
         self.with_name(name, |recorder, name| {
-            let key = |outcome| series_key(SET_ACQUISITIONS, name, Some(("outcome", outcome)));
-            SetMetrics(Arc::new(Acquisitions::new(|outcome| recorder.register_counter(&key(outcome), &METADATA))))
+            let key = |outcome: Acquisition| series_key(SET_ACQUISITIONS, name, Some(("outcome", outcome.as_str())));
+            SetMetrics(Arc::new(Acquisition::ALL.map(|outcome| recorder.register_counter(&key(outcome), &METADATA))))
         })
     }
 
@@ -169,7 +176,7 @@ impl ClientMetrics {
         let gauge = |metric| recorder.register_gauge(&key(metric, None), &METADATA);
         let series = Arc::new(Series {
             clock: self.clock.clone(),
-            acquisitions: Acquisitions::new(|outcome| counter(ACQUISITIONS, "outcome", outcome)),
+            acquisitions: Acquisition::ALL.map(|outcome| counter(ACQUISITIONS, "outcome", outcome.as_str())),
             extensions: Extensions::new(|outcome| counter(EXTENSIONS, "outcome", outcome)),
             releases: Releases::new(|outcome| counter(RELEASES, "outcome", outcome)),
             losses: Losses::new(|reason| counter(LOSSES, "reason", reason)),
@@ -274,29 +281,17 @@ impl SetMetrics {
 
 impl Wait<'_> {
     pub(crate) fn finish<T>(mut self, outcome: &Result<Option<T>>) {
-        self.call.set_outcome(outcome);
+        self.call.outcome = Acquisition::of(outcome);
     }
 }
 
 impl<'a> Call<'a> {
     fn begin(counters: &'a Acquisitions) -> Self {
-        Self { counters, outcome: &counters.cancelled }
+        Self { counters, outcome: Acquisition::Cancelled }
     }
 
     pub(crate) fn finish<T>(mut self, outcome: &Result<Option<T>>) {
-        self.set_outcome(outcome);
-    }
-
-    fn set_outcome<T>(&mut self, outcome: &Result<Option<T>>) {
-        let Acquisitions { acquired, contended, timeout, cancelled, unavailable, error } = self.counters;
-        self.outcome = match outcome.as_ref().map_err(|error| error.kind()) {
-            Ok(Some(_)) => acquired,
-            Ok(None) => contended,
-            Err(ErrorKind::Timeout) => timeout,
-            Err(ErrorKind::Closed) => cancelled,
-            Err(ErrorKind::Unavailable) => unavailable,
-            Err(_) => error,
-        };
+        self.outcome = Acquisition::of(outcome);
     }
 }
 
@@ -308,7 +303,7 @@ impl Request<'_> {
 
 impl Drop for Call<'_> {
     fn drop(&mut self) {
-        self.outcome.increment(1);
+        self.counters[self.outcome as usize].increment(1);
     }
 }
 

@@ -17,6 +17,46 @@ pub use self::connections::ConnectionLog;
 pub(crate) use self::failures::FailureLog;
 pub(crate) use self::log_thread::{QueuedEvents, emit_event, must_queue, queue_event, use_log_thread};
 pub(crate) use self::metrics::{ClientMetrics, Hold, Metrics, SetMetrics};
+use crate::{ErrorKind, Result};
+
+/// How a call that acquires locks has ended.
+#[derive(Clone, Copy)]
+pub(crate) enum Acquisition {
+    Acquired,
+    Contended,
+    Timeout,
+    Cancelled,
+    Unavailable,
+    Error,
+}
+
+impl Acquisition {
+    #[cfg(feature = "metrics")]
+    const ALL: [Self; 6] =
+        [Self::Acquired, Self::Contended, Self::Timeout, Self::Cancelled, Self::Unavailable, Self::Error];
+
+    pub(crate) fn of<T>(result: &Result<Option<T>>) -> Self {
+        match result.as_ref().map_err(|error| error.kind()) {
+            Ok(Some(_)) => Self::Acquired,
+            Ok(None) => Self::Contended,
+            Err(ErrorKind::Timeout) => Self::Timeout,
+            Err(ErrorKind::Closed) => Self::Cancelled,
+            Err(ErrorKind::Unavailable) => Self::Unavailable,
+            Err(_) => Self::Error,
+        }
+    }
+
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Acquired => "acquired",
+            Self::Contended => "contended",
+            Self::Timeout => "timeout",
+            Self::Cancelled => "cancelled",
+            Self::Unavailable => "unavailable",
+            Self::Error => "error",
+        }
+    }
+}
 
 /// A kind of request for a claim.
 #[derive(Clone, Copy)]

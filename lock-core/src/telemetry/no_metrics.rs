@@ -24,6 +24,10 @@ impl ClientMetrics {
         Metrics
     }
 
+    pub(crate) fn unrecorded(&self) -> Metrics {
+        Metrics
+    }
+
     pub(crate) fn in_role(&self, _: &Metrics, _: Role, _: Option<&LockName>) -> Metrics {
         Metrics
     }

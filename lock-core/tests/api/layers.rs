@@ -149,6 +149,7 @@ async fn a_layer_has_the_checks_and_the_servers_of_its_backend() {
         let backend = Wrapper(backend);
         assert_eq!(backend.preflight(TTL).await[0].found, "full 30s");
         assert_eq!(backend.resolved_options().len(), 1);
+        assert_eq!(backend.shard_suffixes().await.unwrap(), [" {1}", " {2}"]);
         assert_eq!(backend.server_addresses(), ["server"]);
         assert_eq!(backend.unresponsive_service(), Some("old service"));
     }

@@ -10,6 +10,7 @@ mod draining;
 mod extending;
 mod finishing;
 mod futures;
+mod health;
 mod holding;
 mod layers;
 mod leaving_takeovers;

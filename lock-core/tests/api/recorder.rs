@@ -131,6 +131,10 @@ impl Backend for Recorder {
         Some(name.as_str().len())
     }
 
+    async fn shard_suffixes(&self) -> Result<Vec<String>> {
+        Ok(vec![" {1}".to_owned(), " {2}".to_owned()])
+    }
+
     fn resolved_options(&self) -> Vec<ResolvedOptions> {
         vec![ResolvedOptions::default()]
     }

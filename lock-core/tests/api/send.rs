@@ -33,6 +33,7 @@ fn spawnable<F: Future + Send>(_: F) {}
 fn every_future_is_send(client: &'static LockClient, lock: &'static Lock, guard: &'static LockGuard) {
     spawnable(client.list(""));
     spawnable(client.preflight());
+    spawnable(client.check_health(Duration::ZERO));
     spawnable(client.close(Duration::ZERO));
     spawnable(client.drain(Duration::ZERO));
     spawnable(lock.acquire());

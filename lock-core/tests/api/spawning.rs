@@ -209,7 +209,8 @@ async fn the_closure_may_borrow_and_receives_the_leases() {
 
 #[tokio::test(start_paused = true)]
 async fn the_body_runs_in_the_span_of_its_caller() {
-    let _subscriber = tracing::subscriber::set_default(tracing_subscriber::registry());
+    // At this level there is no span `lock.hold` in between.
+    let _subscriber = tracing::subscriber::set_default(tracing_subscriber::fmt().with_test_writer().finish());
     let guard = TestLocks::new().client().lock("a").await.unwrap();
     let span = tracing::info_span!("request");
     let running = span.in_scope(|| guard.spawn(async |_| tracing::Span::current().id()));

@@ -6,3 +6,4 @@ mod captured;
 mod events;
 mod levels;
 mod output;
+mod spans;

@@ -178,3 +178,14 @@ async fn each_call_in_an_outage_is_sent_or_counts_as_shed() {
     sleep(SECOND * 60).await;
     assert!(scrape(&recorder).get("lock_requests_shed_total", "release") > 0.0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_health_check_is_not_counted() {
+    let service = TestLocks::new();
+    let (locks, recorder) = recorded(&service);
+    let before = scrape(&recorder).0;
+    locks.check_health(SECOND).await.unwrap();
+    service.fail_next(Op::TryAcquire, ErrorKind::Unavailable);
+    locks.check_health(SECOND).await.unwrap_err();
+    assert_eq!(scrape(&recorder).0, before);
+}

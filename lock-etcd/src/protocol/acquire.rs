@@ -42,12 +42,14 @@ struct Position {
 
 /// When a claim's key may be put into the queue.
 #[derive(Clone, Copy)]
-enum PutCondition {
+pub(super) enum PutCondition {
     /// Put the key even if the queue has other claims.
     Always,
     /// Put the key only if no key in the queue was created after this revision. At this revision the queue had no
     /// claims, although it may have had unrelated data.
     NoKeyAfter(i64),
+    /// Do not put the key.
+    Never,
 }
 
 impl Acquire<'_> {
@@ -254,7 +256,7 @@ fn recheck_txn(keys: &Keys, claim: &Claim, created: i64, consistency: Consistenc
 
 /// Puts the claim's key at the end of the queue, and reads what is [`Ahead`] of it. If the key cannot be put, the
 /// transaction instead reads the claim's tombstone, the claim's key, and the end of the queue.
-fn put_txn(keys: &Keys, claim: &Claim, lease: Lease, condition: PutCondition) -> Txn {
+pub(super) fn put_txn(keys: &Keys, claim: &Claim, lease: Lease, condition: PutCondition) -> Txn {
     let key = keys.claim(claim);
     let tombstone = keys.tombstone(claim.owner);
     let is_absent = |key: &str| Compare::create_revision(key, CompareOp::Equal, 0);
@@ -270,6 +272,7 @@ fn put_txn(keys: &Keys, claim: &Claim, lease: Lease, condition: PutCondition) ->
             let none_newer = Compare::create_revision(keys.queue(&claim.name), CompareOp::Less, empty_at + 1);
             Txn::new().when([is_absent(&tombstone), none_newer.with_prefix()]).and_then([put])
         }
+        PutCondition::Never => Txn::new().when([Compare::create_revision(&*key, CompareOp::Less, 0)]).and_then([put]),
     };
     txn.or_else([read_key(&tombstone), read_key(&key), ahead])
 }

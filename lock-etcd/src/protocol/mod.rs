@@ -1,5 +1,6 @@
 //! The lock protocol. A claim is a key with a lease, and holds the lock if no conflicting key was created before it.
 pub(crate) mod acquire;
+pub(crate) mod dry_run;
 pub(crate) mod extend;
 pub(crate) mod extension_batch;
 mod grant_time;

@@ -156,6 +156,18 @@ impl<'a> Root<'a> {
         }
     }
 
+    /// Checks that a subdirectory can be created, which the first lock of each name needs.
+    pub(crate) fn check_creation(&self) -> Result<()> {
+        // The name is fixed, so that the next check removes what a killed process has left.
+        const NAME: &str = ".health";
+        let created = mkdirat(self, NAME, self.subdirectory_mode());
+        let _ = unlinkat(self, NAME, UnlinkatFlags::RemoveDir);
+        match created {
+            Ok(()) | Err(Errno::EEXIST) => Ok(()),
+            Err(errno) => Err(io_error("create a directory in", self.path(), errno)),
+        }
+    }
+
     /// Starts a listing of the subdirectories.
     pub(crate) fn directories(&self) -> Result<Directories> {
         let entries = Dir::openat(&self.fd, ".", DIRECTORY_FLAGS, Mode::empty());

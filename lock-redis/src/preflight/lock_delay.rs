@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::{Depth, Lazy, quoted};
-use lock_core::{ErrorKind, Finding, Level, Result};
+use lock_core::{Error, ErrorKind, Finding, Level, Result};
 
 use super::settings::{FAILOVER_RISK, RESTART_RISK};
 use crate::connection::info::Info;
@@ -37,31 +37,72 @@ pub(super) async fn state(connection: &Arc<Connection>, depth: Depth) -> Vec<Fin
     }
 }
 
+/// Fails if a delay is due or running. A health check needs this, since its trial claim is exempt from the delay.
+pub(crate) async fn check_is_over(connection: &Arc<Connection>) -> Result<()> {
+    let Some(delay) = connection.config().lock_delay else { return Ok(()) };
+    let state = State::read(connection, delay).await.map_err(Error::without_effect)?;
+    let Some(mut message) = state.describe_block() else { return Ok(()) };
+    if state.starts_on_next_acquire {
+        message += "; a health check does not start the delay, so request any lock";
+    }
+    Err(Error::new(ErrorKind::Unavailable, message).without_effect().lasting())
+}
+
+/// The state of the delay on the server.
+struct State {
+    delay: Duration,
+    starts_on_next_acquire: bool,
+    left: Duration,
+    cause: &'static str,
+    /// The delays that clients have used, in milliseconds and separated by spaces.
+    values: String,
+}
+
+impl State {
+    async fn read(connection: &Arc<Connection>, delay: Duration) -> Result<Self> {
+        let keys: [Word<'_>; 2] = [&connection.keys.delay_marker(), &connection.keys.delay_values()];
+        let response = connection.run(&READ, &keys, &[&millis(delay)], STALL_TIMEOUT).await?;
+        let (starts_on_next_acquire, left_ms, is_replication, values): (bool, u64, bool, Vec<u8>) =
+            redis::from_redis_value_ref(&response).map_err(|_| unexpected(&response))?;
+        Ok(Self {
+            delay,
+            starts_on_next_acquire,
+            left: Duration::from_millis(left_ms),
+            cause: delay_cause(is_replication),
+            values: String::from_utf8_lossy(&values).into_owned(),
+        })
+    }
+
+    /// Returns `None` if the delay is over.
+    fn describe_block(&self) -> Option<String> {
+        let Self { delay, left, cause, .. } = self;
+        if self.starts_on_next_acquire {
+            Some(format!("lock_delay blocks new grants for {delay:?} from the next acquire ({cause})"))
+        } else if !left.is_zero() {
+            Some(format!("lock_delay blocks new grants for another {left:?} ({cause})"))
+        } else {
+            None
+        }
+    }
+}
+
 async fn own_delay(connection: &Arc<Connection>, delay: Duration) -> Result<Vec<Finding>> {
-    let keys: [Word<'_>; 2] = [&connection.keys.delay_marker(), &connection.keys.delay_values()];
-    let response = connection.run(&READ, &keys, &[&millis(delay)], STALL_TIMEOUT).await?;
-    let (starts_on_next_acquire, left_ms, is_replication, values): (bool, u64, bool, Vec<u8>) =
-        redis::from_redis_value_ref(&response).map_err(|_| unexpected(&response))?;
-    let cause = delay_cause(is_replication);
-    let state = if starts_on_next_acquire {
-        blocked(
-            &format!("{delay:?} from the next acquire ({cause})"),
-            "allow for that wait, and leave a spare server unused",
-        )
-    } else if left_ms > 0 {
-        blocked(&format!("another {:?} ({cause})", Duration::from_millis(left_ms)), "wait until it ends")
-    } else {
-        Finding::good(CHECK, format!("the delay is {delay:?}, and is not running"))
-    };
-    let mut findings = vec![state];
-    findings.extend(different_delays(connection, delay, &String::from_utf8_lossy(&values)));
+    let state = State::read(connection, delay).await?;
+    let mut findings = vec![match state.describe_block() {
+        Some(found) if state.starts_on_next_acquire => {
+            blocked(found, "allow for that wait, and leave a spare server unused")
+        }
+        Some(found) => blocked(found, "wait until it ends"),
+        None => Finding::good(CHECK, format!("the delay is {delay:?}, and is not running")),
+    }];
+    findings.extend(different_delays(connection, delay, &state.values));
     Ok(findings)
 }
 
-fn blocked(time: &str, remedy: &str) -> Finding {
+fn blocked(found: String, remedy: &str) -> Finding {
     let mut warning = Finding::warning(
         CHECK,
-        format!("lock_delay blocks new grants for {time}"),
+        found,
         "no lock can be acquired meanwhile; holders whose locks survived keep them",
         remedy,
     );
@@ -69,8 +110,7 @@ fn blocked(time: &str, remedy: &str) -> Finding {
     warning
 }
 
-/// Warns if another client has used a delay other than `delay`. `values` lists the delays that clients have used, in
-/// milliseconds and separated by spaces.
+/// Warns if another client has used a delay other than `delay`.
 fn different_delays(connection: &Connection, delay: Duration, values: &str) -> Option<Finding> {
     let others: Vec<String> = values
         .split(' ')

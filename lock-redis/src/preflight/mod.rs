@@ -1,5 +1,5 @@
 //! The preflight checks of one server. Each topology adds its own.
-mod lock_delay;
+pub(crate) mod lock_delay;
 mod misplaced_sentinel;
 mod permissions;
 pub(crate) mod settings;
@@ -17,7 +17,7 @@ use crate::connection::Connection;
 use crate::connection::dial::Dialer;
 use crate::connection::info::Info;
 use crate::connection::reconnect::Connector;
-use crate::hash_slot::{hash_tag, tag_for};
+use crate::hash_slot::{hash_tag, suffix_for};
 use crate::protocol::Protocol;
 use crate::protocol::replication::Unconfirmed;
 
@@ -230,7 +230,7 @@ pub async fn check_shared(run_trial: impl AsyncFnOnce(Claim) -> Result<()>) -> F
 fn trial_claim(slot: Option<u16>) -> Claim {
     let mut claim = Claim::on_trial();
     if let Some(slot) = slot {
-        let name = format!("{} {{{}}}", claim.name, tag_for(slot));
+        let name = format!("{}{}", claim.name, suffix_for(slot));
         claim.name = LockName::new(name).expect("the name is short, and has no control characters");
     }
     claim

@@ -13,6 +13,7 @@ use self::cluster::Cluster;
 use self::sentinel::Sentinels;
 use crate::config::{Endpoint, RedisConfig};
 use crate::connection::dial::Dialer;
+use crate::hash_slot::hash_tag;
 use crate::protocol::GrantFilter;
 use crate::server::Server;
 use crate::watch::retry;
@@ -107,6 +108,15 @@ impl Router {
         match self {
             Self::Cluster(cluster) => cluster.map.shard(name),
             Self::Single(_) | Self::Sentinel(_) => None,
+        }
+    }
+
+    pub(crate) async fn shard_suffixes(&self) -> Result<Vec<String>> {
+        match self {
+            Self::Cluster(cluster) if hash_tag(&self.dialer().config.prefix).is_none() => {
+                cluster.shard_suffixes().await
+            }
+            _ => Ok(vec![String::new()]),
         }
     }
 

@@ -52,6 +52,12 @@ impl Containers {
         result
     }
 
+    /// Deletes the znode of a trial lock if it is empty, whichever client has created it.
+    pub(crate) async fn delete_trial(&self, session: &Session, path: &str) {
+        lock(&self.created).retain(|container| container.path != path);
+        let _ = session.delete(path).await;
+    }
+
     /// Checks up to `count` znodes, and deletes the empty ones. If a request for a znode fails, the client forgets that
     /// znode, and leaves its deletion to the server.
     pub(crate) async fn sweep(&self, session: &Session, count: usize) {

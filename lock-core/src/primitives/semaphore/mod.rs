@@ -12,7 +12,7 @@ use std::time::Duration;
 pub use self::permit::Permit;
 use self::slot_locks::Slots;
 use super::macros::{acquire_forms, lock_options};
-use crate::client::{Attempts, block_on, run_under, with_takeover};
+use crate::client::{AcquireSpan, Attempts, block_on, run_under, with_takeover};
 use crate::telemetry::Role;
 use crate::{Error, ErrorKind, Lease, Lock, LockClient, LockGuard, Result};
 
@@ -168,9 +168,11 @@ impl Semaphore {
 
     /// Acquires a permit, and records the outcome in the metrics.
     async fn request(&self, may_wait: bool) -> Result<Option<Permit>> {
+        let span = AcquireSpan::open(slice::from_ref(&self.slots.template));
         let wait = self.slots.template.metrics.begin_wait();
         let outcome = self.reserve_and_receive(may_wait).await;
         wait.finish(&outcome);
+        span.finish(&outcome, |permit| permit);
         outcome
     }
 

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use super::acquisition::{self, Outcome};
 use super::{LeaseSet, LockSet};
-use crate::client::{Attempts, block_on, run_under};
+use crate::client::{AcquireSpan, Attempts, block_on, run_under};
 use crate::primitives::macros::{acquire_forms, lock_options};
 use crate::telemetry::SetMetrics;
 use crate::{Error, ErrorKind, Lock, LockClient, LockGuard, Mode, Result};
@@ -149,6 +149,7 @@ impl MultiLock {
 
     /// Acquires the set, and records the outcome in the metrics.
     async fn request(&self, attempts: Attempts) -> Result<Outcome<LockSet>> {
+        let span = AcquireSpan::open(&self.locks);
         let call = self.metrics.begin_call();
         let waits = Vec::from_iter(self.locks.iter().map(|lock| lock.metrics.begin_wait()));
         let outcome = self.reserve_and_receive(attempts).await;
@@ -161,6 +162,7 @@ impl MultiLock {
         for wait in waits {
             wait.finish(&summary);
         }
+        span.finish(&summary, |set| &set.guards[0]);
         outcome
     }
 

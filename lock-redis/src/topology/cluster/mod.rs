@@ -21,7 +21,7 @@ use self::node::Node;
 use self::responses::Redirect;
 use self::slot_map::SlotMap;
 use crate::connection::dial::Dialer;
-use crate::hash_slot::slot_of;
+use crate::hash_slot::{slot_of, suffix_for};
 use crate::protocol::GrantFilter;
 use crate::server::Server;
 
@@ -57,6 +57,15 @@ impl Route {
 impl Cluster {
     pub(crate) fn new(seeds: Vec<Address>, dialer: Dialer) -> Self {
         Self { map: Arc::new(SlotMap::new(seeds, dialer)) }
+    }
+
+    /// Returns a hash tag for each primary. Fails if a slot has no primary.
+    pub(crate) async fn shard_suffixes(&self) -> Result<Vec<String>> {
+        let ranges = self.map.refresh().await?;
+        if let Some(slot) = self.map.missing_slot(ranges.iter().map(|range| &range.slots)) {
+            return Err(self.map.unserved(slot));
+        }
+        Ok(self.map.primaries(&ranges).iter().map(|primary| suffix_for(primary.last_slot)).collect())
     }
 
     /// Runs `request` on the primary that has the keys of `name`.
