@@ -1,11 +1,14 @@
 //! An order service that can run as any number of instances. Start it with the path of its configuration file.
 mod background;
 mod orders;
+mod probes;
+mod telemetry;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use axum::middleware::from_fn;
 use fencelock::LockConfig;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use sqlx::postgres::PgPoolOptions;
@@ -17,6 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 struct Config {
     listen: SocketAddr,
     metrics: SocketAddr,
+    traces: Option<String>,
     database: String,
     report_seconds: u64,
     locks: LockConfig,
@@ -28,7 +32,7 @@ async fn main() -> anyhow::Result<()> {
     // Parse the database URL before logging starts. sqlx logs the value of any unknown URL parameter, and that value
     // may be a password.
     let options = config.database.parse().context("invalid database URL")?;
-    tracing_subscriber::fmt().init();
+    let traces = telemetry::start(config.traces.as_deref()).context("cannot export traces")?;
 
     // Install the metrics recorder before the lock client connects, because the client registers its metrics at that
     // point.
@@ -45,7 +49,8 @@ async fn main() -> anyhow::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let listener = TcpListener::bind(config.listen).await.context(config.listen)?;
     let (stop_server, stopped) = tokio::sync::oneshot::channel::<()>();
-    let server = axum::serve(listener, orders::router(locks.clone(), database.clone()));
+    let api = orders::router(locks.clone(), database.clone()).layer(from_fn(telemetry::trace_request));
+    let server = axum::serve(listener, api.merge(probes::router(locks.clone())));
     let server = server.with_graceful_shutdown(async {
         // This completes when `stop_server` is dropped.
         let _ = stopped.await;
@@ -78,6 +83,9 @@ async fn main() -> anyhow::Result<()> {
     // Unlike `close`, this leaves a lock held if its request is still running.
     for name in locks.drain(Duration::from_secs(5)).await {
         tracing::warn!("{name} stays held until it expires");
+    }
+    if let Some(Err(error)) = traces.map(|traces| traces.shutdown()) {
+        tracing::warn!("the last spans were not exported: {error}");
     }
     result
 }

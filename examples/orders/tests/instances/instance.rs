@@ -21,6 +21,11 @@ pub struct Instance {
 impl Instance {
     /// Starts the service with the example's own configuration file, on other addresses and with other timing.
     pub async fn start(database: &str, locks: &str) -> Self {
+        Self::start_with(database, locks, |config| config).await
+    }
+
+    /// Like `start`, with further changes to the configuration file.
+    pub async fn start_with(database: &str, locks: &str, configure: impl Fn(String) -> String) -> Self {
         let program = Program { name: env!("CARGO_BIN_EXE_order-service"), package: "order-service" };
         let metrics = std::cell::Cell::new(None);
         let [server] = Server::start_together(|[api, other]| {
@@ -35,7 +40,7 @@ impl Instance {
                 .replace(r#"wait = "2s""#, r#"wait = "60s""#);
             let setup =
                 Setup::new(program, api).with_port(other).with_probe(Probe::new("GET / HTTP/1.0\r\n\r\n", "404"));
-            [setup.with_file("orders.toml", config).with_args(["orders.toml"])]
+            [setup.with_file("orders.toml", configure(config)).with_args(["orders.toml"])]
         })
         .await
         .unwrap();
@@ -45,6 +50,10 @@ impl Instance {
     /// Adds an item to an order.
     pub async fn add(&self, order: i64, item: i32) -> Response {
         request(self.server.address(), &format!("POST /orders/{order}/items/{item}")).await
+    }
+
+    pub async fn get(&self, path: &str) -> Response {
+        request(self.server.address(), &format!("GET {path}")).await
     }
 
     /// Returns the sum of the series whose names and labels start with `prefix`.

@@ -1,5 +1,7 @@
 //! Runs two instances of the service on real servers.
+mod collector;
 mod instance;
+mod operating;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -28,7 +30,8 @@ fn main() -> ExitCode {
     let [on_redis, on_etcd] = tests![the_service_works_with_locks_on_redis, the_service_works_with_locks_on_etcd];
     let program = |locks| Some(if POSTGRES.reason_to_skip().is_some() { POSTGRES } else { locks });
     let [errors] = tests![errors_at_startup_are_readable_and_contain_no_password];
-    run_tests_with([(program(REDIS), on_redis), (program(ETCD), on_etcd), (None, errors)])
+    let [operating] = tests![operating::a_collector_receives_the_spans_of_locks_and_the_probes_differ];
+    run_tests_with([(program(REDIS), on_redis), (program(REDIS), operating), (program(ETCD), on_etcd), (None, errors)])
 }
 
 async fn the_service_works_with_locks_on_redis() {
@@ -44,7 +47,7 @@ async fn the_service_works_with_locks_on_etcd() {
 async fn errors_at_startup_are_readable_and_contain_no_password() {
     let config = include_str!("../../orders.toml").replace("redis://localhost", "nowhere:").replace(":9090", ":0");
     for (old, new, expected) in [
-        ("3600", "\"hunter2\"", "Error: /dev/stdin:4: invalid type: string"),
+        ("3600", "\"hunter2\"", "Error: /dev/stdin:6: invalid type: string"),
         ("/postgres\"", "/postgres?sslpassword=hunter2\"", "Error: invalid lock URL: unknown scheme"),
     ] {
         let mut shell = std::process::Command::new("sh");
