@@ -21,8 +21,6 @@
 
 mod args;
 mod commands;
-mod config_file;
-mod config_hints;
 mod exit;
 #[cfg(feature = "_fuzzing")]
 #[doc(hidden)]
@@ -32,7 +30,7 @@ mod job;
 mod layout;
 mod metrics;
 mod migrate;
-mod nested;
+mod namespaces;
 mod open_files;
 mod output;
 mod platform;

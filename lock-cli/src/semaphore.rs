@@ -18,7 +18,7 @@ const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Returns the holders of the permits, sorted by slot. The service does not store the number of permits, so this either
 /// lists the held slots or reads every possible slot.
 pub(crate) async fn permits(service: &Service, locks: &LockClient, name: &str) -> Result<Vec<Holder>> {
-    if service.properties.iter().any(|scheme| scheme.has_cheap_listing) {
+    if service.has_cheap_listing() {
         match list_slots(locks, name).await {
             Err(error) if matches!(error.kind(), ErrorKind::Unsupported | ErrorKind::Denied) => {}
             listed => return listed,

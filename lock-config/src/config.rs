@@ -52,7 +52,7 @@ use crate::value::Value;
 /// errors, and that line may contain a password. [`connect`](Self::connect) returns the error instead. To validate
 /// without connecting, call [`builder`](Self::builder).
 #[derive(Clone, Debug)]
-pub struct LockConfig(Result<Fields>);
+pub struct LockConfig(pub(crate) Result<Fields>);
 
 impl LockConfig {
     /// Returns the URL of the service. Its `Display` output masks secrets.
@@ -83,7 +83,7 @@ impl LockConfig {
     }
 
     /// Like [`with_credentials`](Self::with_credentials), for the service that `migrate_to` names. It has no effect
-    /// without that field.
+    /// without that field, which may be set before or after this call.
     #[must_use]
     pub fn with_migration_credentials(self, provider: CredentialsProvider) -> Self {
         Self(self.0.map(|fields| fields.with_migration_credentials(provider)))
@@ -92,11 +92,6 @@ impl LockConfig {
     /// Returns the fields, or the error that occurred when they were parsed.
     pub(crate) fn fields(&self) -> Result<&Fields> {
         self.0.as_ref().map_err(Clone::clone)
-    }
-
-    /// Returns the fields, unless they could not be parsed.
-    pub(crate) fn fields_mut(&mut self) -> Option<&mut Fields> {
-        self.0.as_mut().ok()
     }
 
     /// Returns `url` and then `migrate_to`, unless the fields could not be parsed.

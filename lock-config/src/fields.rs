@@ -12,13 +12,15 @@ use crate::value::Value;
 pub(crate) struct Fields {
     pub(crate) url: LockUrl,
     pub(crate) migrate_to: Option<LockUrl>,
-    namespace: Option<String>,
-    ttl: Option<Duration>,
-    wait: Option<Duration>,
+    /// The provider for `migrate_to`, kept in case that field is set later.
+    pub(crate) migration_credentials: Option<CredentialsProvider>,
+    pub(crate) namespace: Option<String>,
+    pub(crate) ttl: Option<Duration>,
+    pub(crate) wait: Option<Duration>,
     pub(crate) takeover_delay: Option<Duration>,
-    op_timeout: Option<Duration>,
-    connect_timeout: Option<Duration>,
-    label: Option<String>,
+    pub(crate) op_timeout: Option<Duration>,
+    pub(crate) connect_timeout: Option<Duration>,
+    pub(crate) label: Option<String>,
     pub(crate) token_offset: u64,
     pub(crate) require: Vec<Requirement>,
 }
@@ -28,6 +30,7 @@ impl Fields {
         Self {
             url,
             migrate_to: None,
+            migration_credentials: None,
             namespace: None,
             ttl: None,
             wait: None,
@@ -56,30 +59,40 @@ impl Fields {
             if seen.contains(&field) {
                 return Err(invalid(format!("duplicate field \"{field}\"; remove one")));
             }
-            match (field.as_str(), &value) {
-                // The URL was parsed above.
-                ("url", _) => {}
-                // A known field that is null keeps its default.
-                (_, Value::Null) if field_names().any(|known| known == field) => {}
-                ("namespace", Value::Text(namespace)) => fields.namespace = Some(namespace.clone()),
-                ("namespace", _) => return Err(invalid_value("namespace", &value, "a string in quotation marks")),
-                ("ttl", _) => fields.ttl = Some(duration("ttl", &value)?),
-                ("wait", _) => fields.wait = Some(duration("wait", &value)?),
-                ("takeover_delay", _) => fields.takeover_delay = Some(duration("takeover_delay", &value)?),
-                ("op_timeout", _) => fields.op_timeout = Some(timeout("op_timeout", &value)?),
-                ("connect_timeout", _) => fields.connect_timeout = Some(timeout("connect_timeout", &value)?),
-                ("label", Value::Text(label)) => fields.label = Some(label.clone()),
-                ("label", _) => return Err(invalid_value("label", &value, "a string")),
-                ("password_file", Value::Text(file)) => fields.url = fields.url.with_option("password_file", file)?,
-                ("password_file", _) => return Err(invalid_value("password_file", &value, "a file path as a string")),
-                ("token_offset", _) => fields.token_offset = token_offset(&value)?,
-                ("migrate_to", _) => fields.migrate_to = Some(migration_target(&value)?),
-                ("require", _) => fields.require = requirements(&value)?,
-                _ => return Err(invalid(format!("unknown field \"{}\": expected one of {FIELDS}", excerpt(&field)))),
-            }
+            fields = fields.with_value(&field, &value)?;
             seen.push(field);
         }
         Ok(fields)
+    }
+
+    /// Sets a field other than `url`.
+    pub(crate) fn with_value(mut self, field: &str, value: &Value) -> Result<Self> {
+        match (field, value) {
+            ("url", _) => {}
+            // A known field that is null keeps its default.
+            (_, Value::Null) if field_names().any(|known| known == field) => {}
+            ("namespace", Value::Text(namespace)) => self.namespace = Some(namespace.clone()),
+            ("namespace", _) => return Err(invalid_value("namespace", value, "a string in quotation marks")),
+            ("ttl", _) => self.ttl = Some(duration("ttl", value)?),
+            ("wait", _) => self.wait = Some(duration("wait", value)?),
+            ("takeover_delay", _) => self.takeover_delay = Some(duration("takeover_delay", value)?),
+            ("op_timeout", _) => self.op_timeout = Some(timeout("op_timeout", value)?),
+            ("connect_timeout", _) => self.connect_timeout = Some(timeout("connect_timeout", value)?),
+            ("label", Value::Text(label)) => self.label = Some(label.clone()),
+            ("label", _) => return Err(invalid_value("label", value, "a string")),
+            ("password_file", Value::Text(file)) => self.url = self.url.with_option("password_file", file)?,
+            ("password_file", _) => return Err(invalid_value("password_file", value, "a file path as a string")),
+            ("token_offset", _) => self.token_offset = token_offset(value)?,
+            ("migrate_to", _) => {
+                self.migrate_to = Some(migration_target(value)?);
+                if let Some(provider) = self.migration_credentials.take() {
+                    self = self.with_migration_credentials(provider);
+                }
+            }
+            ("require", _) => self.require.extend(requirements(value)?),
+            _ => return Err(invalid(format!("unknown field \"{}\": expected one of {FIELDS}", excerpt(field)))),
+        }
+        Ok(self)
     }
 
     pub(crate) fn with_credentials(self, provider: CredentialsProvider) -> Self {
@@ -87,7 +100,8 @@ impl Fields {
     }
 
     pub(crate) fn with_migration_credentials(self, provider: CredentialsProvider) -> Self {
-        Self { migrate_to: self.migrate_to.map(|url| url.with_credentials(provider)), ..self }
+        let migrate_to = self.migrate_to.map(|url| url.with_credentials(provider.clone()));
+        Self { migrate_to, migration_credentials: Some(provider), ..self }
     }
 
     /// Returns the URL of the service, followed by `migrate_to` and `namespace` if they are set. Secrets are masked.
@@ -136,7 +150,7 @@ const FIELDS: &str = "url, namespace, ttl, wait, op_timeout, connect_timeout, la
                       require, migrate_to, takeover_delay";
 
 /// Returns the names of a configuration's fields.
-pub fn field_names() -> impl Iterator<Item = &'static str> {
+pub(crate) fn field_names() -> impl Iterator<Item = &'static str> {
     FIELDS.split(", ")
 }
 

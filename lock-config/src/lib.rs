@@ -11,7 +11,8 @@
 //! # }
 //! ```
 //!
-//! To read the URL and the client options from an application's settings, deserialize a [`LockConfig`].
+//! To read the URL and the client options from an application's settings, deserialize a [`LockConfig`]. It can
+//! also be built in code, or with the cargo feature `env`, be read from `LOCK_URL` and `LOCK_CONFIG` as lockctl does.
 //!
 //! The URL's scheme selects the backend. [`connect`] supports these schemes, if the backend's cargo feature is enabled:
 //!
@@ -40,6 +41,9 @@
 mod builtin;
 mod config;
 mod connection_string;
+#[cfg(feature = "env")]
+#[expect(missing_debug_implementations, reason = "the types contain a configuration's text, with its secrets")]
+mod env;
 mod fields;
 mod memory;
 mod preflight;
@@ -47,6 +51,7 @@ mod properties;
 mod registry;
 mod requirement;
 mod scheme;
+mod setters;
 mod setup;
 pub mod unstable;
 mod url;

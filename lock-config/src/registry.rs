@@ -176,7 +176,8 @@ impl Schemes {
 
     fn check_capabilities(&self, requirements: &[Requirement], backend: &Capabilities, scheme: &str) -> Result<()> {
         let Some(needed) = requirements.iter().find(|needed| !needed.is_met_by(backend)) else { return Ok(()) };
-        let alternatives = self.alternatives(requirements);
+        // A backend for one host or one process is no replacement for one that excludes other hosts.
+        let alternatives = self.alternatives(&[requirements, &[Requirement::Scope(backend.scope)]].concat());
         let remedy = if alternatives.is_empty() {
             "remove the requirement".to_owned()
         } else {

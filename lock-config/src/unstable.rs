@@ -2,17 +2,23 @@
 //!
 //! **This module may change in any release.** The compatibility policy does not cover it, and `fencelock` does not
 //! re-export it. Applications and backends should not use it.
-use std::time::Duration;
-
 use lock_core::unstable::migration::{self, Migration};
 use lock_core::{Capabilities, Error, ErrorKind, Finding, LockClient, LockName, LockUrl, Result};
 
-pub use crate::fields::field_names;
+use crate::fields::Fields;
 pub use crate::preflight::{check, check_requirements, clock_notes};
 use crate::registry::MigrationServices;
 use crate::requirement::{Exclusion, Requirement};
 pub use crate::setup::Setup;
 use crate::{LockConfig, SchemeProperties, Schemes, setup};
+
+/// Selects the configuration, and passes it to the command of `lockctl run`.
+#[cfg(feature = "env")]
+pub mod env {
+    pub use crate::env::file::{ConfigFile, parse_file};
+    pub use crate::env::nested::{CONFIG, Exported, OWNER, URL, Variables, export};
+    pub use crate::env::selection::{Flags, Selection, Selector};
+}
 
 /// Returns the URL of the service, followed by `migrate_to` and `namespace` if they are set. Secrets are masked.
 ///
@@ -28,11 +34,14 @@ pub fn urls_mut(config: &mut LockConfig) -> impl Iterator<Item = &mut LockUrl> {
     config.urls_mut()
 }
 
-/// Overrides the field `takeover_delay`.
-pub fn set_takeover_delay(config: &mut LockConfig, delay: Duration) {
-    if let Some(fields) = config.fields_mut() {
-        fields.takeover_delay = Some(delay);
-    }
+/// Returns the field `namespace`.
+pub fn namespace(config: &LockConfig) -> Option<&str> {
+    config.fields().ok()?.namespace.as_deref()
+}
+
+/// Returns a configuration for all locks on the service at `url`: without `namespace` and `migrate_to`.
+pub fn without_namespace(config: LockConfig) -> LockConfig {
+    LockConfig(config.0.map(|fields| Fields { namespace: None, migrate_to: None, ..fields }))
 }
 
 /// Returns whether the field `require` has an entry.

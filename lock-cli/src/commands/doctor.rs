@@ -1,7 +1,7 @@
 //! `lockctl doctor`.
 use lock_config::Schemes;
 use lock_core::internal::visible;
-use lock_core::unstable::check_watermarks;
+use lock_core::unstable::{check_watermarks, health_finding};
 use lock_core::{Error, ErrorKind, Finding, Level, LockClient};
 use serde_json::{Value, json};
 
@@ -18,7 +18,8 @@ use crate::service::{CLOSE_TIMEOUT, Service, ServiceArgs};
 ///
 /// The checks use a test lock and a test watermark, which creates what any first lock creates. In a SQL database that
 /// is the schema with the lock tables, unless the URL has `create_schema=false`. They also compare the configuration
-/// with the records of earlier migrations, and its `require` with the server's settings.
+/// with the records of earlier migrations, and its `require` with the server's settings. The last one acquires and
+/// releases a lock, so a full or read-only server fails.
 #[derive(clap::Args, Debug)]
 pub(crate) struct DoctorArgs {
     #[command(flatten)]
@@ -61,6 +62,10 @@ async fn diagnose(service: &Service, locks: &LockClient, schemes: &Schemes) -> R
     if worst(&findings) != Level::Refused {
         findings.extend(check_watermarks(locks).await);
         findings.extend(service.check_history(schemes, locks).await?);
+    }
+    // A lock delay has its own warning.
+    if worst(&findings) != Level::Refused && !findings.iter().any(|finding| finding.blocks_grants) {
+        findings.push(health_finding(locks).await);
     }
     findings.extend(service.check_requirements(locks, &findings));
     findings.extend(platform::diagnose().await);

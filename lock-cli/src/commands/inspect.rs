@@ -10,6 +10,7 @@ use lock_core::{Error, ErrorKind, Holder, Leader, Lock, LockClient, Order};
 use serde_json::json;
 
 use crate::exit::{Failure, Status, log_message};
+use crate::namespaces::{Search, Sought};
 use crate::output::{escape_json, output_closed, print, print_json, print_unless_closed};
 use crate::service::{Service, ServiceArgs};
 use crate::{holder, job, semaphore};
@@ -65,36 +66,49 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
     let service = Service::find(&args.service, schemes)?;
     let locks = service.open(schemes)?;
     let lock = job::with_job(locks.lock(args.name.as_str()), args.job.as_deref());
+    let search =
+        Search { service: &service, schemes, locks: &locks, sought: Sought::Name(&args.name), is_json: args.json };
     if args.follow {
-        let hint = async {
+        let hints = async {
             if !args.json {
                 semaphore::mention_permits(&service, &locks, &args.name, "follow").await;
             }
+            let has_found = false;
+            search.report(has_found).await;
             pending().await
         };
         tokio::select! {
-            () = hint => {}
+            () = hints => {}
             result = follow(&lock, &service, args.json) => result?,
             () = output_closed() => {}
         }
-    } else if args.last_period {
-        show_last_period(&lock, &args).await?;
-    } else if args.semaphore {
-        show_semaphore(&service, &locks, &args).await?;
-    } else if args.json {
-        let mut json = holder::lock_to_json(&lock.holders().await?);
-        if !json.is_null() {
-            json["waiters"] = json!(optional("waiters", lock.waiters().await));
-        }
-        print_json(&json)?;
-    } else {
-        show_all(&locks, &lock, &service, &args).await?;
+        return Ok(Status::DONE);
     }
+    let has_found = if args.last_period {
+        show_last_period(&lock, &args).await?
+    } else if args.semaphore {
+        show_semaphore(&service, &locks, &args).await?
+    } else if args.json {
+        show_json(&lock).await?
+    } else {
+        show_all(&locks, &lock, &service, &args).await?
+    };
+    search.report(has_found).await;
     Ok(Status::DONE)
 }
 
-/// Shows the lock, the semaphore and the periodic job of this name.
-async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &InspectArgs) -> Result<(), Failure> {
+/// Prints the lock as JSON, and returns whether it is held.
+async fn show_json(lock: &Lock) -> Result<bool, Failure> {
+    let mut json = holder::lock_to_json(&lock.holders().await?);
+    if !json.is_null() {
+        json["waiters"] = json!(optional("waiters", lock.waiters().await));
+    }
+    print_json(&json)?;
+    Ok(!json.is_null())
+}
+
+/// Shows the lock, the semaphore and the periodic job of this name. Returns whether the lock or a permit is held.
+async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &InspectArgs) -> Result<bool, Failure> {
     let holders = lock.holders().await?;
     // Print the holders now, since the other requests may be slow.
     print(&describe_holders(&holders))?;
@@ -105,7 +119,8 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
         takeover_status(locks, &args.name)
     );
     let permits = optional("permits", permits).unwrap_or_default();
-    if holders.is_empty() && permits.is_empty() {
+    let has_found = !holders.is_empty() || !permits.is_empty();
+    if !has_found {
         service.report_missing_path();
         print(&format!("{}\n", describe(&args.name, None)))?;
     }
@@ -114,7 +129,7 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
         let permit_waiters = optional("waiters", semaphore::waiters(locks, &args.name).await).unwrap_or_default();
         print(&describe_semaphore(&args.name, &permits, &permit_waiters))?;
     }
-    if !holders.is_empty() || !permits.is_empty() {
+    if has_found {
         report_hidden_waiters(locks, waiters.err());
     }
     // The takeover status and the last period are both read from watermarks. An error is ignored here, so that it is
@@ -128,7 +143,7 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
     {
         print(&describe_period(args, start))?;
     }
-    Ok(())
+    Ok(has_found)
 }
 
 /// Prints a message if some waiters may be missing from the output. `error` is set if reading the queue has failed.
@@ -153,17 +168,19 @@ fn optional<T>(what: &str, result: lock_core::Result<T>) -> Option<T> {
     result.ok()
 }
 
-async fn show_semaphore(service: &Service, locks: &LockClient, args: &InspectArgs) -> Result<(), Failure> {
+/// Returns whether a permit is held.
+async fn show_semaphore(service: &Service, locks: &LockClient, args: &InspectArgs) -> Result<bool, Failure> {
     let permits = semaphore::permits(service, locks, &args.name).await?;
     let waiters = semaphore::waiters(locks, &args.name).await?;
     if args.json {
-        return print_json(&json!({ "name": args.name, "permits": permits, "waiters": waiters }));
+        print_json(&json!({ "name": args.name, "permits": permits, "waiters": waiters }))?;
+    } else {
+        print(&describe_semaphore(&args.name, &permits, &waiters))?;
+        if !permits.is_empty() {
+            report_hidden_waiters(locks, None);
+        }
     }
-    print(&describe_semaphore(&args.name, &permits, &waiters))?;
-    if !permits.is_empty() {
-        report_hidden_waiters(locks, None);
-    }
-    Ok(())
+    Ok(!permits.is_empty())
 }
 
 fn describe_semaphore(name: &str, permits: &[Holder], waiters: &[Holder]) -> String {
@@ -199,17 +216,20 @@ fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-async fn show_last_period(lock: &Lock, args: &InspectArgs) -> Result<(), Failure> {
+/// Returns whether a period is recorded.
+async fn show_last_period(lock: &Lock, args: &InspectArgs) -> Result<bool, Failure> {
     let start = lock.last_period().await?;
-    if !args.json {
-        return print(&describe_period(args, start));
+    if args.json {
+        let start = start.map(|start| format_rfc3339_seconds(start).to_string());
+        let mut json = json!({ "name": lock.name(), "last_period": start });
+        if let Some(job) = &args.job {
+            json["job"] = job.as_str().into();
+        }
+        print_json(&json)?;
+    } else {
+        print(&describe_period(args, start))?;
     }
-    let start = start.map(|start| format_rfc3339_seconds(start).to_string());
-    let mut json = json!({ "name": lock.name(), "last_period": start });
-    if let Some(job) = &args.job {
-        json["job"] = job.as_str().into();
-    }
-    print_json(&json)
+    Ok(start.is_some())
 }
 
 fn describe_period(args: &InspectArgs, start: Option<SystemTime>) -> String {

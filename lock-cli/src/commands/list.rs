@@ -11,6 +11,7 @@ use crate::exit::{Failure, Status};
 use crate::holder;
 use crate::holder::{field, in_short, rounded};
 use crate::layout::{GAP, column_widths, line, split, table, wrap};
+use crate::namespaces::{Search, Sought};
 use crate::output::{print, print_json, terminal_width};
 use crate::service::{Service, ServiceArgs};
 
@@ -55,6 +56,9 @@ pub(crate) async fn list(args: &ListArgs, schemes: &Schemes) -> Result<Status, F
         };
         print(&text)?;
     }
+    let search =
+        Search { service: &service, schemes, locks: &locks, sought: Sought::Prefix(&args.prefix), is_json: args.json };
+    search.report(!held.is_empty()).await;
     Ok(Status::DONE)
 }
 

@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use crate::exit::{Failure, Status, warn};
 use crate::holder::{describe_with_token, in_short};
+use crate::namespaces::{Search, Sought};
 use crate::output::{print, print_json};
 use crate::semaphore;
 use crate::service::{Service, ServiceArgs};
@@ -64,6 +65,7 @@ pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Stat
         warn(&describe_overlap(removed));
     }
     let holders = read_holders(&lock).await;
+    let has_found = removed.is_some() || holders.as_ref().is_some_and(|holders| !holders.is_empty());
     if args.json {
         let released = removed.is_some();
         let removed = match removed {
@@ -73,12 +75,15 @@ pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Stat
             Some(removed) => Some(removed),
         };
         print_json(&json!({ "name": args.name, "released": released, "removed": removed, "holders": holders }))?;
-        return Ok(Status::DONE);
+    } else {
+        print(&describe(&args, removed.as_deref(), holders.as_deref()))?;
+        if !has_found && holders.is_some() {
+            semaphore::mention_permits(&service, &locks, &args.name, "release").await;
+        }
     }
-    print(&describe(&args, removed.as_deref(), holders.as_deref()))?;
-    if removed.is_none() && holders.is_some_and(|holders| holders.is_empty()) {
-        semaphore::mention_permits(&service, &locks, &args.name, "release").await;
-    }
+    let search =
+        Search { service: &service, schemes, locks: &locks, sought: Sought::Name(&args.name), is_json: args.json };
+    search.report(has_found).await;
     Ok(Status::DONE)
 }
 

@@ -54,7 +54,7 @@ Show the holder: lockctl inspect backup. Force-release: lockctl release --force"
 #[derive(Args, Debug)]
 #[command(
     override_usage = "lockctl run [OPTIONS] NAME {[--] COMMAND... | -c 'LINE'}",
-    // Without headings and blank lines, the help fits on one screen.
+    // Without headings and blank lines, the help is as short as it can be.
     help_template = "{about}\n{usage-heading} {usage}\n{options}{after-help}",
     after_help = RUN_EXAMPLES,
     after_long_help = STATUSES
@@ -75,14 +75,14 @@ pub(crate) struct RunArgs {
     #[arg(short, long, conflicts_with = "permits", overrides_with = "shared")]
     pub(crate) shared: bool,
 
-    /// Fail immediately if the lock is held
+    /// Fail immediately if held; also --nb, --no-wait
     #[arg(short, long, aliases = ["nb", "no-wait"], conflicts_with = "wait")]
     pub(crate) nonblock: bool,
 
-    /// Maximum wait, in seconds or as in 1m30s
+    /// Maximum wait, as in 10 or 1m30s; also --timeout
     ///
-    /// The wait includes connecting, so an unavailable service is retried. The first attempt always runs to completion.
-    /// Defaults to the configuration's wait field, or to no limit. --timeout is an alias.
+    /// A plain number is in seconds. The wait includes connecting, so an unavailable service is retried. The first
+    /// attempt always runs to completion. Defaults to the configuration's wait field, or to no limit.
     #[arg(short, long, alias = "timeout", value_name = "TIME", value_parser = parse_duration)]
     pub(crate) wait: Option<Duration>,
 
@@ -97,7 +97,7 @@ pub(crate) struct RunArgs {
     #[arg(short = 'c', long = "command", value_name = "LINE", conflicts_with = "command")]
     line: Option<OsString>,
 
-    /// Print no messages (-v: report each step)
+    /// Print no messages
     #[arg(short, long)]
     pub(crate) quiet: bool,
 
@@ -105,7 +105,7 @@ pub(crate) struct RunArgs {
     ///
     /// Reports the service, all warnings of the preflight checks, a wait, the fencing token, the command's exit status
     /// and the release. Of -q and this option, the last one counts.
-    #[arg(short, long, hide_short_help = true, overrides_with_all = ["quiet", "verbose"])]
+    #[arg(short, long, overrides_with_all = ["quiet", "verbose"])]
     pub(crate) verbose: bool,
 
     /// Lease duration, auto-extended [default: 30s]
@@ -121,7 +121,7 @@ pub(crate) struct RunArgs {
     /// A clock jump or a force-release then cannot produce two concurrent holders, if all clients of the lock have a
     /// delay. It is also the maximum TTL, and excludes -s. Overrides the configuration's takeover_delay field, and 0
     /// disables it.
-    #[arg(long, value_name = "TIME", value_parser = parse_duration, hide_short_help = true)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) takeover_delay: Option<Duration>,
 
     /// Wait for leftover processes
@@ -170,7 +170,7 @@ pub(crate) struct RunArgs {
     ///
     /// With --once-per, each named job has its own record of the last period. Without a name, all jobs of a lock share
     /// one record, so each makes the others skip.
-    #[arg(long, value_name = "JOB", requires = "once_per", hide_short_help = true)]
+    #[arg(long, value_name = "JOB", requires = "once_per")]
     pub(crate) job: Option<String>,
 
     /// Record the period only if COMMAND exits with 0
@@ -191,10 +191,10 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) service: ServiceArgs,
 
-    /// Acquire the lock exclusively, which is the default
+    /// Acquire exclusively, the default; also -x
     ///
-    /// Of -s and this option, the last one counts. -x is an alias.
-    #[arg(short = 'e', short_alias = 'x', long, hide_short_help = true, overrides_with_all = ["shared", "exclusive"])]
+    /// Of -s and this option, the last one counts.
+    #[arg(short = 'e', short_alias = 'x', long, overrides_with_all = ["shared", "exclusive"])]
     exclusive: bool,
 }
 

@@ -19,7 +19,7 @@ use lock_core::{Lock, LockClient, LossReason};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
-use crate::exit::{Failure, Status, log_message, log_step, set_quiet, set_verbose};
+use crate::exit::{Failure, Status, log_message, log_step, set_quiet, set_verbose, warn};
 use crate::holder::describe;
 use crate::metrics::{self, Connecting};
 use crate::open_files;
@@ -167,7 +167,9 @@ async fn acquire_and_run(
     steps.acquired(&held);
     // The service is exported again, since its credentials may have changed during the wait.
     let exported = service.export(locks);
-    exported.warn_if_ambiguous();
+    if let Some(warning) = exported.warning() {
+        warn(&warning);
+    }
     let variables = [Grants::of(args, &held).variables(args, target), exported.variables].concat();
     let job =
         Job { command: args.command(), variables, linger: args.linger, open_files: open_files::inherited_limit() };

@@ -1,8 +1,9 @@
 //! The lock service that lockctl uses: its clients, its checks and its migration.
-mod selection;
+mod args;
 
 use std::time::Duration;
 
+use lock_config::unstable::env::{self, Exported, Selection};
 use lock_config::{LockConfig, SchemeProperties, Schemes, unstable};
 use lock_core::internal::visible;
 use lock_core::unstable::migration::Migration;
@@ -11,10 +12,8 @@ use lock_core::{Capabilities, Error, Finding, LockClient, LockClientBuilder, Loc
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
-use self::selection::Selection;
-pub(crate) use self::selection::ServiceArgs;
+pub(crate) use self::args::ServiceArgs;
 use crate::exit::{Failure, Status, is_verbose, log_message, warn};
-use crate::nested;
 
 /// How long lockctl waits for its locks to be released. It is long enough for a service to restart, and short enough
 /// for a user who has pressed Ctrl-C. A lock that is not released by then expires after its TTL.
@@ -39,15 +38,28 @@ pub(crate) struct Service {
 impl Service {
     /// Returns the service that the options or the environment name, or else local file locks.
     pub(crate) fn find(args: &ServiceArgs, schemes: &Schemes) -> Result<Self, Failure> {
-        let mut service = Self::of(Selection::select(args)?);
+        let mut service = Self::of(args.select()?);
         service.properties = unstable::describe(schemes, &mut service.config);
         Ok(service)
     }
 
     /// Overrides the configuration's takeover delay. A nested lockctl does not inherit the override.
-    pub(crate) fn with_takeover_delay(mut self, delay: Duration) -> Self {
-        unstable::set_takeover_delay(&mut self.config, delay);
-        self
+    pub(crate) fn with_takeover_delay(self, delay: Duration) -> Self {
+        Self { config: self.config.with_takeover_delay(delay), ..self }
+    }
+
+    /// Returns the same service without a namespace, where the locks of all namespaces have their stored names.
+    pub(crate) fn without_namespace(&self) -> Self {
+        Self::of(Selection { config: unstable::without_namespace(self.config.clone()), source: Value::Null })
+    }
+
+    pub(crate) fn namespace(&self) -> Option<&str> {
+        unstable::namespace(&self.config)
+    }
+
+    /// Returns whether the locks with a given prefix can be listed with a few requests.
+    pub(crate) fn has_cheap_listing(&self) -> bool {
+        self.properties.iter().any(|scheme| scheme.has_cheap_listing)
     }
 
     /// Returns the service at `url`, with this one's namespace.
@@ -187,8 +199,8 @@ impl Service {
     }
 
     /// Describes the service to the command under a lock.
-    pub(crate) fn export(&self, locks: &LockClient) -> nested::Exported {
-        nested::export(self.source.clone(), resolved_options(locks))
+    pub(crate) fn export(&self, locks: &LockClient) -> Exported {
+        env::export(self.source.clone(), resolved_options(locks))
     }
 }
 
@@ -211,7 +223,8 @@ impl Service {
 
     /// Reads the result of [`to_json`](Self::to_json).
     pub(crate) fn from_json(json: &str) -> Result<Self, Failure> {
-        selection::parse_inline(json).map(Selection::of).map(Self::of)
+        let source = env::Selector { flags: None, warn }.parse_inline(json)?;
+        Ok(Self::of(Selection::of(source)))
     }
 }
 

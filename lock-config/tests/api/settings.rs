@@ -272,3 +272,52 @@ fn a_program_keeps_its_own_backend_for_a_scheme_that_is_now_built_in() {
     let schemes = Schemes::builtin().with("postgres", build);
     assert_eq!(schemes.iter().find(|scheme| scheme.name() == "postgres").unwrap().example(), "postgres:");
 }
+
+#[test]
+fn code_can_set_every_field() {
+    let table = json!({
+        "url": "test://me@old", "namespace": "shop", "ttl": 20, "wait": 0, "takeover_delay": 7, "op_timeout": 3,
+        "connect_timeout": 4, "label": "shipping", "password_file": "/run/a&b c", "token_offset": 1000,
+        "require": ["scope:process", "order:fifo"], "migrate_to": "test://new",
+    });
+    let in_code = LockConfig::from("test://me@old")
+        .with_namespace("shop")
+        .with_ttl(Duration::from_secs(20))
+        .with_wait(Duration::ZERO)
+        .with_takeover_delay(Duration::from_secs(7))
+        .with_op_timeout(Duration::from_secs(3))
+        .with_connect_timeout(Duration::from_secs(4))
+        .with_label("shipping")
+        .with_password_file("/run/a&b c")
+        .with_token_offset(1000)
+        .with_require(["scope:process"])
+        .with_require(["order:fifo"])
+        .with_migrate_to("test://new");
+    assert_eq!(format!("{in_code:?}"), format!("{:?}", LockConfig::deserialize(&table).unwrap()));
+
+    // The error for an unknown field lists all fields, so a new field without a setter fails this test.
+    let error = config_error("JSON", &LockConfig::deserialize(json!({ "url": "test:", "other": 1 })).unwrap());
+    let message = error.to_string();
+    let (_, fields) = message.split_once("expected one of ").unwrap();
+    assert!(fields.split(", ").all(|field| !table[field].is_null()), "{fields}");
+}
+
+#[test]
+fn an_invalid_value_from_code_is_reported_like_one_from_a_file() {
+    let config = || LockConfig::from(format!("test://me:{SECRET}@host").as_str());
+    for (config, expected) in [
+        (config().with_namespace("a/b"), "invalid namespace"),
+        (config().with_ttl(Duration::ZERO), "invalid TTL"),
+        (config().with_op_timeout(Duration::ZERO), "op_timeout"),
+        (config().with_connect_timeout(Duration::ZERO), "connect_timeout"),
+        (config().with_label("x".repeat(257)), "at most 256 bytes"),
+        (config().with_password_file("/run/secret"), "keep one of them"),
+        (config().with_token_offset(u64::MAX), "invalid token_offset"),
+        (config().with_require(["order:fire"]).with_label("a later call keeps the error"), "order:fire"),
+        (config().with_require(["scope:network"]), "scope:network"),
+        (config().with_migrate_to(format!("nowhere://:{SECRET}@host")), "unknown scheme"),
+    ] {
+        let error = config_error(expected, &config);
+        assert!(error.to_string().contains(expected), "{expected}: {error}");
+    }
+}

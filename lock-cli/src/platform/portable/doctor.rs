@@ -125,7 +125,7 @@ impl Run {
             .args(["-c", r#"trap '' HUP; exec "$0" "$@" 2>&1"#])
             .arg(env::current_exe()?)
             .args(["run", "-q", "--url", &url, "--linger", "1m", "Trial", "/bin/sh", "-c", script])
-            .env_remove(crate::nested::CONFIG)
+            .env_remove(lock_config::unstable::env::CONFIG)
             .stdin(Stdio::null())
             .stdout(OwnedFd::from(theirs))
             .process_group(0)

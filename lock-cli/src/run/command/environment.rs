@@ -2,9 +2,9 @@
 use std::collections::{HashMap, HashSet};
 use std::env;
 
+use lock_config::unstable::env::{OWNER, Variables};
 use lock_core::{FencingToken, Mode, OwnerId};
 
-use crate::nested::{OWNER, Variables};
 use crate::run::args::RunArgs;
 use crate::run::held_locks::Held;
 use crate::run::target::Target;

@@ -6,11 +6,11 @@ use std::collections::HashMap;
 use std::env;
 use std::ffi::{OsStr, OsString};
 
+use lock_config::unstable::env::Variables;
 use rustix::param::page_size;
 use rustix::process::{Resource, getrlimit};
 
 use crate::exit::{Failure, Status};
-use crate::nested::Variables;
 
 /// The longest `#!` line that the kernel reads.
 const INTERPRETER_BYTES: usize = 256;

@@ -3,17 +3,18 @@
 //! Outside the `locks` section, the file belongs to an application, which may have its own `url` or `ttl`. A field
 //! found there is therefore reported only if the lock configuration does not set it, or if its value can only be meant
 //! for locks.
-use lock_config::unstable::field_names;
 use lock_core::internal::{URL_LIMIT, excerpt, truncate};
 use serde_json::{Map, Value};
 
+use crate::fields::field_names;
+
 /// The key of the section that contains the lock configuration, in an application's own settings file.
-pub(crate) const SECTION: &str = "locks";
+pub(super) const SECTION: &str = "locks";
 
 const MAX_WARNINGS: usize = 10;
 
 /// Returns a warning for each misplaced field of a whole document.
-pub(crate) fn misplaced_fields(document: &Value) -> Vec<String> {
+pub(super) fn misplaced_fields(document: &Value) -> Vec<String> {
     let Some(top) = document.as_object() else { return Vec::new() };
     let Some(section) = top.get(SECTION) else { return misspelled_sections(top) };
     let mut warnings = Vec::new();
@@ -103,7 +104,7 @@ fn misplaced(path: &str, key: &str, field: &str) -> String {
 
 /// Returns a warning for each misspelling of `namespace` or `require` in a configuration that a URL overrides. These
 /// fields still apply to the URL, and no other code checks the keys of an overridden configuration.
-pub(crate) fn misspelled_fields(config: &Value) -> Vec<String> {
+pub(super) fn misspelled_fields(config: &Value) -> Vec<String> {
     let Some(table) = config.as_object() else { return Vec::new() };
     let mut warnings = Vec::new();
     for key in table.keys() {

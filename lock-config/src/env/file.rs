@@ -8,29 +8,35 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use toml::de::{DeTable, DeValue};
 
-use crate::config_hints::{SECTION, misplaced_fields};
+use super::hints::{SECTION, misplaced_fields};
 
 /// The maximum nesting depth of a TOML document. The parser limits the depth of dotted keys and of inline tables
 /// separately, so a document that combines both could still overflow the stack.
 const TOML_DEPTH: usize = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Format {
+pub(super) enum Format {
     Json,
     Toml,
     Yaml,
 }
 
-pub(crate) struct ConfigFile {
+/// A parsed configuration file.
+pub struct ConfigFile {
     /// The lock configuration.
-    pub(crate) config: Value,
+    pub config: Value,
     /// The format in which the file was read.
-    pub(crate) format: Format,
-    pub(crate) warnings: Vec<String>,
+    pub(super) format: Format,
+    /// The settings that have no effect.
+    pub warnings: Vec<String>,
 }
 
 /// Parses a file in its legacy format, or if that fails, in its detected format.
-pub(crate) fn parse_file(name: &str, text: &str) -> Result<ConfigFile, String> {
+///
+/// # Errors
+///
+/// Returns the message for a syntax error.
+pub fn parse_file(name: &str, text: &str) -> Result<ConfigFile, String> {
     let mut format = Format::legacy(name, text);
     let mut parsed = format.parse(text);
     let detected = Format::detect(name, text);

@@ -1,29 +1,26 @@
 //! The environment variables through which `lockctl run` passes its configuration to a nested lockctl, meaning one that
-//! its command starts.
+//! its command starts, and to a program that calls `LockConfig::from_env`.
 //!
 //! A nested run has its own identity: no secret is copied out of `AWS_*`. If an S3 server gives each tenant its own
 //! bucket names, the keys therefore have to be in the configuration.
-mod options;
-
 use std::collections::BTreeMap;
 use std::env;
 
-use lock_config::LockConfig;
 use lock_core::ResolvedOptions;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use self::options::{absolute, absolute_value, make_paths_absolute, set_option, split_query};
-use crate::exit::warn;
+use super::url_text::{absolute, absolute_value, make_paths_absolute, set_option, split_query};
+use crate::LockConfig;
 
 /// The URL of the lock service.
-pub(crate) const URL: &str = "LOCK_URL";
+pub const URL: &str = "LOCK_URL";
 
 /// A whole configuration: either the path of a file, or the configuration table as inline JSON.
-pub(crate) const CONFIG: &str = "LOCK_CONFIG";
+pub const CONFIG: &str = "LOCK_CONFIG";
 
 /// The owner of the lock under which the command runs.
-pub(crate) const OWNER: &str = "LOCK_OWNER";
+pub const OWNER: &str = "LOCK_OWNER";
 
 /// The fingerprint of the exported configuration. A nested lockctl uses it to distinguish an inherited configuration
 /// from one that the command has set itself.
@@ -70,30 +67,31 @@ impl Resolutions {
 }
 
 /// The variables to set for the command, with `None` for those to remove.
-pub(crate) type Variables = Vec<(String, Option<String>)>;
+pub type Variables = Vec<(String, Option<String>)>;
 
 /// A configuration as the command receives it.
-pub(crate) struct Exported {
-    pub(crate) variables: Variables,
+pub struct Exported {
+    /// Its variables, with the secrets.
+    pub variables: Variables,
     /// Whether an enclosing run has resolved the same configured URL differently.
     is_ambiguous: bool,
 }
 
 impl Exported {
-    /// This is only a warning, since a command may change its environment on purpose, in order to use a second set of
-    /// locks.
-    pub(crate) fn warn_if_ambiguous(&self) {
-        if self.is_ambiguous {
-            warn(&format!(
+    /// Returns a warning if the command may not get the locks of an enclosing run. This is no error, since a command may
+    /// change its environment on purpose, in order to use a second set of locks.
+    pub fn warning(&self) -> Option<String> {
+        self.is_ambiguous.then(|| {
+            format!(
                 "this run has the URL of an enclosing one, but another directory or environment, so it may use other \
                  locks; for the same ones, use the inherited {URL} or {CONFIG}"
-            ));
-        }
+            )
+        })
     }
 }
 
 /// Converts a configuration, and what its backends have resolved, into the command's variables.
-pub(crate) fn export(mut config: Value, resolved: Vec<ResolvedOptions>) -> Exported {
+pub fn export(mut config: Value, resolved: Vec<ResolvedOptions>) -> Exported {
     if let Some(file) = config["password_file"].as_str().and_then(absolute) {
         config["password_file"] = file.into();
     }
@@ -120,7 +118,7 @@ pub(crate) fn export(mut config: Value, resolved: Vec<ResolvedOptions>) -> Expor
 }
 
 /// Returns whether an outer lockctl has exported this table as [`CONFIG`].
-pub(crate) fn is_inherited(table: &Value) -> bool {
+pub(super) fn is_inherited(table: &Value) -> bool {
     match env::var(FINGERPRINT) {
         Ok(exported) => exported == fingerprint(table),
         // Release 0.1.0 (064b90e) of lockctl exports no fingerprint. Recognize its table by the format instead, which
@@ -131,7 +129,7 @@ pub(crate) fn is_inherited(table: &Value) -> bool {
 
 /// Returns whether `url` is the `url` or the `migrate_to` of an inherited table. `url` may be given either as it was
 /// exported or as it was configured.
-pub(crate) fn has_url(table: &Value, url: &str) -> bool {
+pub(super) fn has_url(table: &Value, url: &str) -> bool {
     let key = url_key(url);
     let exported = Resolutions::inherited().exported.remove(&key).unwrap_or(key);
     ["url", "migrate_to"].iter().filter_map(|field| table[field].as_str()).any(|own| url_key(own) == exported)
@@ -148,7 +146,7 @@ fn fingerprint(table: &Value) -> String {
 
 /// For each URL in `config` that an outer lockctl has exported, adds the options that the outer lockctl has resolved.
 /// Any other URL is unchanged.
-pub(crate) fn with_inherited_options(mut config: Value) -> Value {
+pub(super) fn with_inherited_options(mut config: Value) -> Value {
     let options = Resolutions::inherited().options;
     for_each_url(&mut config, |url| {
         for (name, value) in options.get(&url_key(url)).into_iter().flatten() {
