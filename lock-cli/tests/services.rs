@@ -6,6 +6,7 @@ mod clients;
 mod compat;
 mod connect;
 mod defaults;
+mod health;
 mod input;
 mod load;
 mod migration;
@@ -32,6 +33,12 @@ fn main() -> ExitCode {
     if let Ok(task) = env::var(takeover::leaving::TASK) {
         return takeover::leaving::leave(&task);
     }
+    if env::var_os(swap::environment::BE_APPLICATION).is_some() {
+        return swap::environment::application();
+    }
+    if let Ok(fault) = env::var(health::files::FAULT) {
+        return health::files::in_namespace(&fault);
+    }
     if env::var_os(support::BE_LOCKCTL).is_some() {
         return lock_cli::main_with(backends::schemes().with_scheme(network_faults::bypassing_scheme()));
     }
@@ -41,6 +48,7 @@ fn main() -> ExitCode {
     connect::register(&mut tests);
     defaults::register(&mut tests);
     transient_errors::register(&mut tests);
+    health::register(&mut tests);
     input::register(&mut tests);
     compat::register(&mut tests);
     load::register(&mut tests);

@@ -123,6 +123,8 @@ pub(crate) async fn each_service_of_a_migration_has_its_own_provider() {
 
     let locks = both.with_migration_credentials(provider("new")).connect().await.unwrap();
     let _guard = locks.lock("a").acquire().await.unwrap();
+    let set_later = only_old.clone().with_migration_credentials(provider("new")).with_migrate_to(new.url());
+    assert!(set_later.connect().await.unwrap().lock("a").try_acquire().await.unwrap().is_none());
     for config in [only_old, only_new] {
         // Without `migrate_to`, this provider is not used.
         let single = config.with_migration_credentials(provider("wrong")).connect().await.unwrap();

@@ -1,7 +1,7 @@
 //! Connecting over slow networks, through DNS and TLS, with rotating credentials, and from containers.
 
 mod bundles;
-mod containers;
+pub(crate) mod containers;
 mod credentials;
 mod dns;
 mod environment;

@@ -96,3 +96,36 @@ pub(super) async fn an_option_of_another_backend_gets_its_equivalent() {
         shell.acquire(url, 78, equivalent).await;
     }
 }
+
+pub(super) async fn a_field_in_a_url_is_named_as_a_field() {
+    let shell = Shell::new();
+    for url in [
+        "file:/locks?",
+        "redis://127.0.0.1:1?",
+        "redlock://127.0.0.1:1,127.0.0.1:2,127.0.0.1:3?",
+        "etcd://127.0.0.1:1?",
+        "zookeeper://127.0.0.1:1?",
+        "postgres://127.0.0.1:1/d?",
+        "mysql://127.0.0.1:1/d?",
+        "kubernetes://a?server=https://127.0.0.1:1&",
+        "s3://b?endpoint=http://127.0.0.1:1&",
+    ] {
+        for field in ["takeover_delay", "ttl", "wait", "op_timeout", "label", "token_offset", "require", "migrate_to"] {
+            shell.acquire(&format!("{url}{field}=1"), 78, &format!("{field} is a field of the configuration")).await;
+        }
+    }
+}
+
+pub(super) async fn a_refusal_recommends_no_backend_with_a_smaller_scope() {
+    let shell = Shell::new();
+    for (url, required, too_small) in [
+        ("redis://127.0.0.1:1", "exclusion:clock-jump", &["memory", "file"][..]),
+        ("file:/locks", "order:fifo", &["memory"]),
+    ] {
+        shell.write("c.json", json!({ "url": url, "require": required }).to_string());
+        let refusal = shell.expect("lockctl run --config c.json job true", "", 78, "etcd").await;
+        let (_, advice) = refusal.split_once("is required").unwrap();
+        let advice = advice.rsplit("; ").next().unwrap();
+        assert!(advice.contains("etcd") && !too_small.iter().any(|scheme| advice.contains(scheme)), "{refusal}");
+    }
+}

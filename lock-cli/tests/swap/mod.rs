@@ -1,5 +1,6 @@
 //! Swapping backends: what carries over, and what is reported if it does not.
 mod choosing;
+pub(crate) mod environment;
 mod namespaces;
 mod other_executor;
 mod output;
@@ -17,15 +18,19 @@ use crate::support::service::redis_command;
 pub(crate) fn register(tests: &mut Tests) {
     let local = tests![
         choosing::an_option_of_another_backend_gets_its_equivalent,
+        choosing::a_field_in_a_url_is_named_as_a_field,
+        choosing::a_refusal_recommends_no_backend_with_a_smaller_scope,
         choosing::every_listed_setup_meets_the_requirements,
         choosing::order_and_ttl_limits_are_those_of_the_manual,
         choosing::urls_can_be_compared,
+        environment::an_application_selects_the_locks_that_lockctl_does,
         namespaces::an_overriding_url_keeps_the_namespace,
         requirements::a_directory_in_memory_lacks_durable_tokens,
     ];
     let on_redis = tests![
         redis_errors::a_backup_is_named_as_the_cause_of_a_lock_delay,
         redis_errors::a_command_that_scripts_may_not_call_is_named,
+        redis_errors::a_renamed_or_denied_time_is_named,
         redis_errors::a_denied_key_is_not_reported_as_denied_commands,
         redis_errors::doctor_does_not_say_that_locks_work_during_a_delay,
         redis_errors::doctor_warns_of_a_writable_replica,
@@ -52,6 +57,7 @@ pub(crate) fn register(tests: &mut Tests) {
     let distance = Some(Duration::from_millis(70));
     tests.on_each_with(namespaces::one_configuration_runs_every_primitive, distance).on_servers();
     tests.on_each(namespaces::a_long_listing_stays_in_its_namespace).in_ci(&[Etcd]);
+    tests.on_each(namespaces::commands_name_their_namespace_and_the_others).in_ci(&[Redis, Etcd]);
     tests.on_each(namespaces::the_suite_passes_in_a_namespace);
     tests.on_each_with(other_executor::the_async_api_needs_no_tokio_runtime, None).in_ci(&[File, Redis, Etcd]);
     tests.on_each_with(other_executor::the_async_api_needs_no_tokio_runtime, distance).on_servers();

@@ -88,6 +88,39 @@ async fn assert_clients_without_a_namespace_see_stored_names(url: &str) {
     );
 }
 
+pub(super) async fn commands_name_their_namespace_and_the_others(kind: Kind) {
+    let (_service, url) = start(kind, None).await;
+    let production = connect(config(&url, "production")).await;
+    let held = production.lock("job").await.unwrap();
+    let shell = Shell::new();
+    shell.write("staging.json", config(&url, "staging").to_string());
+    shell.write("production.json", config(&url, "production").to_string());
+    let elsewhere = r#"held in namespace "production""#;
+    let has_cheap_listing = !matches!(kind, Kind::File | Kind::Redis | Kind::Redlock | Kind::ZooKeeper);
+    for (options, own) in
+        [(r#"--url "$1""#, "without a namespace"), ("--config staging.json", r#"namespace "staging""#)]
+    {
+        for command in ["inspect job", "release --force job", "list"] {
+            let output = shell.expect(&format!("lockctl {command} {options}"), &url, 0, "").await;
+            if command == "list" && options.starts_with("--url") {
+                assert!(output.contains("@ns:production/job"), "{output}");
+            } else {
+                assert!(output.contains(own), "{output}");
+                assert_eq!(output.contains(elsewhere), has_cheap_listing || command == "list", "{output}");
+            }
+        }
+        // The messages go to standard error, and a script that reads JSON gets none.
+        let free = shell.run(&format!("lockctl inspect job {options} 2>/dev/null"), &url).await;
+        assert_eq!(free, (0, "\"job\" is free\n".to_owned()));
+        assert_eq!(shell.run(&format!("lockctl inspect job --json {options}"), &url).await, (0, "null\n".to_owned()));
+    }
+    let output = shell.expect("lockctl inspect job --config production.json", "", 0, "is held by").await;
+    assert!(output.ends_with("looked in namespace \"production\"\n"), "{output}");
+    let script = r#"lockctl run --url "$1" other -- env -u LOCK_URL lockctl inspect other --config staging.json"#;
+    shell.expect(script, &url, 0, r#""other" is held without a namespace"#).await;
+    held.finish().await.unwrap();
+}
+
 /// etcd and ZooKeeper return 1,000 names per page.
 pub(super) async fn a_long_listing_stays_in_its_namespace(kind: Kind) {
     let (_service, url) = start(kind, None).await;

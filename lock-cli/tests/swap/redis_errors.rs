@@ -100,3 +100,14 @@ pub(super) async fn a_command_that_scripts_may_not_call_is_named() {
     shell.acquire(&url, 0, "").await;
     shell.acquire(&format!("{url}?lock_delay=2s"), 64, "for lock_delay also INFO").await;
 }
+
+pub(super) async fn a_renamed_or_denied_time_is_named() {
+    let renamed = Server::start(|port| redis(port).with_args(["--rename-command", "TIME", ""])).await.unwrap();
+    let (denied, _, shell) = start().await;
+    redis_command(&denied, "ACL SETUSER default -time").await;
+    for (server, status) in [(renamed, 64), (denied, 77)] {
+        let url = format!("redis://{}", server.address());
+        shell.acquire(&url, status, "TIME").await;
+        shell.expect(DOCTOR, &url, status, "TIME").await;
+    }
+}

@@ -1,0 +1,71 @@
+//! Makes each service unable to grant locks. The clients have the default settings.
+use std::time::Duration;
+
+use lock_lab::Relay;
+use lock_matrix::{Access, Deployment, Kind, Options};
+use serde_json::json;
+
+use super::admin;
+use super::verdicts::assert_both_follow;
+
+pub(super) async fn refused_connections(kind: Kind) {
+    let service = Deployment::relayed(kind).await;
+    let set_fault = async |is_on| {
+        service.each_relay(if is_on { Relay::refuse } else { Relay::heal });
+        if is_on {
+            service.each_relay(Relay::reset);
+        }
+    };
+    assert_both_follow(service.url(), &["refused"], set_fault).await;
+}
+
+pub(super) async fn an_unresponsive_service(kind: Kind) {
+    let service = Deployment::start(kind).await;
+    let skipped = if kind == Kind::RedisCluster { 2 } else { 0 };
+    let set_fault = async |is_on| {
+        for server in &service.servers()[skipped..] {
+            if is_on { server.stop() } else { server.continue_() }.unwrap();
+        }
+    };
+    assert_both_follow(service.url(), &["no response", "timed out"], set_fault).await;
+}
+
+pub(super) async fn a_withdrawn_permission(kind: Kind, round_trip: Option<Duration>) {
+    let options = Options { round_trip, has_password: kind != Kind::ZooKeeper, ..Options::default() };
+    let service = Deployment::start_with(kind, options).await.unwrap();
+    let mut url = service.url();
+    if !matches!(kind, Kind::ZooKeeper | Kind::S3) {
+        let _creates_tables = lock_config::connect(&url).await.unwrap().lock("first").await.unwrap();
+        service.add_users().await;
+        let user = if kind == Kind::Kubernetes { "" } else { "successor" };
+        url =
+            service.url_for(Access { userinfo: Some(format!("{user}:hunter2-successor@")), ..service.access.clone() });
+    }
+    let causes = ["ACL", "permission", "denied", "forbidden", "SignatureDoesNotMatch"];
+    assert_both_follow(url, &causes, async |is_on| admin::deny(&service, is_on).await).await;
+}
+
+pub(super) async fn a_full_service(kind: Kind) {
+    let settings: &[&str] = if kind == Kind::ZooKeeper { &["enforceQuota=true"] } else { &[] };
+    let service = Deployment::start_with(kind, Options { settings, ..Options::default() }).await.unwrap();
+    let causes = ["memory", "space", "quota", "Quota"];
+    assert_both_follow(service.url(), &causes, async |is_on| admin::fill(&service, is_on).await).await;
+}
+
+pub(super) async fn a_read_only_service(kind: Kind) {
+    let mut options = Options::default();
+    if kind == Kind::ZooKeeper {
+        options = Options { is_large: true, environment: &[("JVMFLAGS", "-Dreadonlymode.enabled=true")], ..options };
+    }
+    let service = Deployment::start_with(kind, options).await.unwrap();
+    let causes = ["read-only", "replicas", "quorum"];
+    assert_both_follow(service.url(), &causes, async |is_on| admin::make_read_only(&service, is_on).await).await;
+}
+
+pub(super) async fn either_service_of_a_migration_is_full() {
+    let (old, new) = tokio::join!(Deployment::start(Kind::Redis), Deployment::start(Kind::Etcd));
+    for (full, cause) in [(&old, "memory"), (&new, "space")] {
+        let config = json!({ "url": old.url(), "migrate_to": new.url(), "namespace": "shop" });
+        assert_both_follow(config, &[cause], async |is_on| admin::fill(full, is_on).await).await;
+    }
+}
