@@ -48,8 +48,8 @@
 //! # Logs, traces and metrics
 //!
 //! Clients log through `tracing`. Each event has an `event` field such as `lock.lost`. At the level DEBUG, waiting and
-//! holding are spans under the caller's span. With the `metrics` feature, clients also record metrics, whose names start
-//! with `lock_`. `docs/reference/monitoring.md` lists all of them.
+//! holding are spans under the caller's span. With the `metrics` feature, clients also record metrics, whose names
+//! start with `lock_`. `docs/reference/monitoring.md` lists all of them.
 //!
 //! A separate thread passes these events from the client's thread to the subscriber, so a stalled log does not delay
 //! extensions. The metrics recorder is called on the client's thread, and must not block. See

@@ -107,7 +107,7 @@ async fn show_json(lock: &Lock) -> Result<bool, Failure> {
     Ok(!json.is_null())
 }
 
-/// Shows the lock, the semaphore and the periodic job of this name. Returns whether the lock or a permit is held.
+/// Shows the lock, the semaphore and the periodic job of this name. Returns whether a holder or a period exists.
 async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &InspectArgs) -> Result<bool, Failure> {
     let holders = lock.holders().await?;
     // Print the holders now, since the other requests may be slow.
@@ -119,8 +119,8 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
         takeover_status(locks, &args.name)
     );
     let permits = optional("permits", permits).unwrap_or_default();
-    let has_found = !holders.is_empty() || !permits.is_empty();
-    if !has_found {
+    let has_holders = !holders.is_empty() || !permits.is_empty();
+    if !has_holders {
         service.report_missing_path();
         print(&format!("{}\n", describe(&args.name, None)))?;
     }
@@ -129,7 +129,7 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
         let permit_waiters = optional("waiters", semaphore::waiters(locks, &args.name).await).unwrap_or_default();
         print(&describe_semaphore(&args.name, &permits, &permit_waiters))?;
     }
-    if has_found {
+    if has_holders {
         report_hidden_waiters(locks, waiters.err());
     }
     // The takeover status and the last period are both read from watermarks. An error is ignored here, so that it is
@@ -138,12 +138,13 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
         let is_held = !holders.is_empty();
         print(&describe_takeover(&args.name, &status, is_held))?;
     }
+    let has_period = matches!(period, Ok(Some(_)));
     if let Some(start) = optional("last period", period)
         && (start.is_some() || args.job.is_some())
     {
         print(&describe_period(args, start))?;
     }
-    Ok(has_found)
+    Ok(has_holders || has_period)
 }
 
 /// Prints a message if some waiters may be missing from the output. `error` is set if reading the queue has failed.

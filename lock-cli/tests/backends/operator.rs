@@ -8,7 +8,7 @@ use lock_matrix::{Deployment, Kind};
 use serde_json::{Value, json};
 
 use crate::support::service::lists_waiters;
-use crate::support::{Locks, TEST_TIMEOUT, done, within};
+use crate::support::{Locks, TEST_TIMEOUT, WITHOUT_NAMESPACE, done, within};
 
 pub(crate) async fn holders_permits_and_waiters_are_shown(kind: Kind) {
     let deployment = Deployment::start(kind).await;
@@ -22,8 +22,9 @@ pub(crate) async fn holders_permits_and_waiters_are_shown(kind: Kind) {
 async fn text(locks: &Locks, args: &[&str]) -> String {
     let output = done(&mut locks.lockctl(args)).await;
     assert_eq!(output.status, Some(0), "{output:?}");
-    // `swap::output` checks these two messages, which depend on the backend.
-    let is_caveat = |line: &&str| line.contains("there may be other waiters") || line.contains("does not notify");
+    // The tests in `swap` check these messages, which depend on the backend.
+    let caveats = ["there may be other waiters", "does not notify", WITHOUT_NAMESPACE];
+    let is_caveat = |line: &&str| caveats.iter().any(|caveat| line.contains(caveat));
     output.stdout + &String::from_iter(output.stderr.split_inclusive('\n').filter(|line| !is_caveat(line)))
 }
 

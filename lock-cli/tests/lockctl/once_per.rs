@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tokio::process::Command;
 
-use crate::support::{Done, Locks, Output, done, finished, pid, send};
+use crate::support::{Done, Locks, Output, WITHOUT_NAMESPACE, done, finished, pid, send};
 
 /// 2030-01-01T00:00:00Z.
 const MIDNIGHT: i64 = 1_893_456_000;
@@ -41,7 +41,8 @@ impl Hosts {
 
     async fn output(&self, args: &[&str]) -> String {
         let done = done(&mut self.locks.lockctl(args)).await;
-        assert_eq!((done.status, &*done.stderr), (Some(0), ""));
+        assert_eq!(done.status, Some(0), "{done:?}");
+        assert!(done.stderr.lines().all(|line| line.starts_with(WITHOUT_NAMESPACE)), "{done:?}");
         done.stdout
     }
 }

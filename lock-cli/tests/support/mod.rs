@@ -31,6 +31,9 @@ pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const STAY: &str =
     "(trap '' HUP INT QUIT TERM USR1 USR2; exec sleep 1000) & echo ready; while :; do wait $!; done";
 
+/// The start of the message with which `inspect`, `list` and `release` report that they have found nothing.
+pub(crate) const WITHOUT_NAMESPACE: &str = "lockctl: looked at the locks without a namespace";
+
 /// Prints the summary at the end of the output of `lockctl conformance`, in which `scripts/test` finds the retries.
 pub(crate) fn print_suite_summary(stdout: &[u8]) {
     println!("{}", String::from_utf8_lossy(stdout).rsplit("test result:").next().unwrap());

@@ -110,7 +110,7 @@ pub(super) async fn a_field_in_a_url_is_named_as_a_field() {
         "kubernetes://a?server=https://127.0.0.1:1&",
         "s3://b?endpoint=http://127.0.0.1:1&",
     ] {
-        for field in ["takeover_delay", "ttl", "wait", "op_timeout", "label", "token_offset", "require", "migrate_to"] {
+        for field in ["takeover_delay", "ttl", "wait", "label", "token_offset", "require", "migrate_to"] {
             shell.acquire(&format!("{url}{field}=1"), 78, &format!("{field} is a field of the configuration")).await;
         }
     }

@@ -24,8 +24,8 @@ set -e
 lockctl list --json > staging.list
 export LOCK_CONFIG=production.json
 lockctl list --json
-lockctl inspect nightly --last-period
-lockctl release job --force
+lockctl inspect nightly --last-period 2>/dev/null
+lockctl release job --force 2>/dev/null
 lockctl reset nightly
 lockctl run -n readers -- echo "no reader"
 sh hold_all echo "production ran"

@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::support::service::{connect_to, lists_waiters};
-use crate::support::{Locks, done};
+use crate::support::{Locks, WITHOUT_NAMESPACE, done};
 
 pub(super) async fn times_count_from_the_grant_and_from_the_start_of_the_wait(kind: Kind) {
     let service = Deployment::start(kind).await;
@@ -49,5 +49,6 @@ pub(super) async fn what_the_backend_cannot_do_is_reported(kind: Kind) {
     let warns = released.stderr.contains("it keeps running, concurrently with the next one, until its next extension");
     let holder_polls = matches!(kind, Kind::MySql | Kind::S3) || (kind == Kind::File && cfg!(fencelock_portable));
     assert_eq!((released.status, warns), (Some(0), holder_polls), "{released:?}");
-    assert_eq!(done(&mut locks.lockctl(&["release", "job", "--force"])).await.stderr, "");
+    let repeated = done(&mut locks.lockctl(&["release", "job", "--force"])).await;
+    assert!(repeated.stderr.lines().all(|line| line.starts_with(WITHOUT_NAMESPACE)), "{repeated:?}");
 }

@@ -63,7 +63,7 @@ pub(super) async fn the_delay_reaches_nested_runs_and_other_urls() {
         shell.expect(&format!("{script} && lockctl inspect --url $LOCAL {name}"), "", 0, part).await;
     }
     shell.expect("lockctl reset --url $LOCAL @takeover:e", "", 0, "was deleted").await;
-    assert_eq!(shell.run("lockctl inspect --url $LOCAL e", "").await, (0, "\"e\" is free\n".to_owned()));
+    assert_eq!(shell.run("lockctl inspect --url $LOCAL e 2>/dev/null", "").await, (0, "\"e\" is free\n".to_owned()));
 }
 
 pub(super) async fn mistakes_are_explained() {

@@ -78,8 +78,8 @@ pub struct Exported {
 }
 
 impl Exported {
-    /// Returns a warning if the command may not get the locks of an enclosing run. This is no error, since a command may
-    /// change its environment on purpose, in order to use a second set of locks.
+    /// Returns a warning if the command may not get the locks of an enclosing run. This is no error, since a command
+    /// may change its environment on purpose, in order to use a second set of locks.
     pub fn warning(&self) -> Option<String> {
         self.is_ambiguous.then(|| {
             format!(

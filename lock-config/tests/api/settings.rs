@@ -219,10 +219,7 @@ fn a_requirement_takes_just_the_backends_that_promise_it() {
     let config = json!({ "url": "redlock://a,b,c", "require": "fencing:durable" });
     let error = schemes.builder(serde_json::from_value::<LockConfig>(config).unwrap()).unwrap_err().to_string();
     assert!(error.contains("redlock provides fencing:quorum"), "{error}");
-    assert!(
-        error.contains("use file, etcd, zookeeper, postgres, mysql, kubernetes, s3, ") && !error.contains("memory"),
-        "{error}"
-    );
+    assert!(error.contains("use etcd, zookeeper, postgres, mysql, kubernetes, s3, or remove"), "{error}");
 }
 
 #[cfg(feature = "redis")]

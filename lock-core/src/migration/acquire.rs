@@ -89,7 +89,9 @@ impl Services {
         }
         match service.call(|backend| claim.try_acquire_on(backend)).await? {
             Attempt::Granted(grant) => {
-                service.highest_tokens.record(&claim.name, grant.token);
+                if !claim.is_health_check() {
+                    service.highest_tokens.record(&claim.name, grant.token);
+                }
                 state.token = Some(grant.token);
                 state.place = grant.place;
                 Ok(Step::Held)
@@ -113,7 +115,12 @@ impl Services {
 
     /// Chooses the token of a claim that both services have granted, and then confirms both grants by an extension.
     async fn grant(&self, claim: &Claim, state: State) -> Result<Grant> {
-        let record = self.id.record(self.raise_watermark(&self.id.name, 0).await?);
+        let record = if claim.is_health_check() {
+            // A repair would copy the record of a rehearsal to the new service, where it could no longer be discarded.
+            self.read_record().await?
+        } else {
+            self.id.record(self.raise_watermark(&self.id.name, 0).await?)
+        };
         let token_on_active = match record.active() {
             Side::Old => state.old.as_ref().and_then(|old| old.token),
             Side::New => state.new.as_ref().and_then(|new| new.token),

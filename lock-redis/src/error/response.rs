@@ -26,11 +26,11 @@ const NOT_IN_SCRIPTS: Rejection =
 // The errors of the next two do not say which of a script's commands they are about.
 const DENIED_IN_SCRIPT: Rejection = Rejection::new(
     ErrorKind::Denied,
-    "; the user's ACL has to allow TIME and the commands for keys: lockctl doctor names the missing ones",
+    "; the user's ACL lacks the permission for TIME or for a command on keys: lockctl doctor names it",
 );
 const UNKNOWN_IN_SCRIPT: Rejection = Rejection::new(
     ErrorKind::Unsupported,
-    "; the server has to provide TIME and the commands for keys: lockctl doctor names the missing ones",
+    "; the server lacks TIME or a command on keys, or has renamed it: lockctl doctor names it",
 );
 const TRANSIENT: Rejection = Rejection::new(ErrorKind::Unavailable, "");
 

@@ -40,11 +40,8 @@ pub(crate) async fn the_scripts_run() {
             let done = terminal.run("sh", &script.text).await;
             // `doctor` warns about Debian's version of etcd.
             let has_warning = done.status == Some(1) && script.text.starts_with("lockctl doctor");
-            assert!(
-                (done.status == Some(0) || has_warning) && done.stderr.is_empty(),
-                "{page}:\n{}\n{done:#?}",
-                script.text
-            );
+            let is_quiet = done.stderr.lines().all(|line| line.contains("looked at the locks without a namespace"));
+            assert!((done.status == Some(0) || has_warning) && is_quiet, "{page}:\n{}\n{done:#?}", script.text);
         }
         assert_eq!(terminal.lines_of("runs").len(), all.matches("./").count(), "{page}: not all jobs have run");
     }
