@@ -36,9 +36,6 @@ fn main() -> ExitCode {
     if env::var_os(swap::environment::BE_APPLICATION).is_some() {
         return swap::environment::application();
     }
-    if let Ok(fault) = env::var(health::files::FAULT) {
-        return health::files::in_namespace(&fault);
-    }
     if env::var_os(support::BE_LOCKCTL).is_some() {
         return lock_cli::main_with(backends::schemes().with_scheme(network_faults::bypassing_scheme()));
     }

@@ -6,6 +6,7 @@ use lock_core::{Error, ErrorKind};
 pub(crate) const ACCESS_DENIED: u16 = 1045;
 pub(crate) const INSECURE_TRANSPORT: u16 = 3159;
 pub(crate) const NO_SUCH_TABLE: u16 = 1146;
+const TABLE_FULL: u16 = 1114;
 const TABLE_ACCESS_DENIED: u16 = 1142;
 pub(crate) const LOCK_WAIT_TIMEOUT: u16 = 1205;
 const ERROR_DURING_COMMIT: u16 = 1180;
@@ -69,6 +70,10 @@ pub(crate) fn code(error: &Error) -> Option<u16> {
 
 pub(crate) fn is_conflict(error: &Error) -> bool {
     code(error).is_some() && error.has_marker::<Conflict>()
+}
+
+pub(crate) fn is_full(error: &Error) -> bool {
+    code(error) == Some(TABLE_FULL)
 }
 
 /// Returns whether the error affects only the statement that has failed. If so, the connection still works, and the

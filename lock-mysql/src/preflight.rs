@@ -2,7 +2,7 @@
 use lock_core::{Error, ErrorKind, Finding, Result, Weakness};
 use lock_net::verification_warning;
 
-use crate::error::SCHEMA_HINT;
+use crate::error::{SCHEMA_HINT, is_full};
 use crate::sql::{self, TABLE};
 use crate::table::Table;
 use crate::tls_policy::Mode;
@@ -93,4 +93,11 @@ pub(crate) async fn check_permissions(table: &Table) -> Result<Finding> {
         Err(error) => Err(error),
         Ok(_) => Ok(Finding::good("table", format!("{TABLE} is a writable InnoDB table"))),
     }
+}
+
+/// Refuses a table that cannot grow. The trial lock does not show that if its row fits into an existing page.
+pub(crate) async fn check_space(table: &Table) -> Option<Finding> {
+    let error = table.check_space().await.err()?;
+    let remedy = "free up space on the server's disk, or raise the limit of the tablespace";
+    is_full(&error).then(|| Finding::refused("storage", error, remedy))
 }

@@ -116,6 +116,15 @@ pub(crate) fn permission_checks() -> [String; 3] {
     [insert("'', '', '', '', 0, 0"), update, delete].map(|sql| sql + " AND FALSE")
 }
 
+/// Returns an `INSERT` whose rows need new pages. Its last row repeats a key, so it always fails and is rolled back.
+pub(crate) fn space_check() -> String {
+    let numbers = "SELECT 1 AS n UNION ALL SELECT 2 UNION ALL SELECT 3 UNION ALL SELECT 4 UNION ALL SELECT 1";
+    format!(
+        "INSERT INTO {TABLE} (kind, name, version, record, held_until) \
+         SELECT 'trial', n, '', REPEAT('x', 7000), 0 FROM ({numbers}) AS numbers WHERE {IS_WRITABLE}"
+    )
+}
+
 /// Removes the `IS_WRITABLE` condition from a write. With statement-based logging, replicas execute the text of each
 /// write. They are read-only, so the condition would be false there.
 pub(crate) fn replicable(statement: &str) -> String {

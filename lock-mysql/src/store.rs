@@ -1,5 +1,5 @@
 use std::fmt;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::stream::BoxStream;
@@ -9,7 +9,7 @@ use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snap
 
 use crate::config::MySqlConfig;
 use crate::dial::Dialer;
-use crate::error::is_conflict;
+use crate::error::{is_conflict, is_full};
 use crate::pool::MAX_STATEMENTS;
 use crate::pool::Pool;
 use crate::table::{Table, Version};
@@ -28,13 +28,15 @@ pub type MySqlBackend = RecordBackend<TableStore>;
 pub struct TableStore {
     table: Table,
     watches: Watches,
+    /// Whether a write has found the table full, and no health check has found space since.
+    was_full: AtomicBool,
     insertions: AtomicUsize,
 }
 
 impl From<MySqlConfig> for TableStore {
     fn from(config: MySqlConfig) -> Self {
         let table = Table { pool: Pool::new(Dialer::new(config)) };
-        Self { table, watches: Watches::default(), insertions: AtomicUsize::new(0) }
+        Self { table, watches: Watches::default(), was_full: AtomicBool::new(false), insertions: AtomicUsize::new(0) }
     }
 }
 
@@ -72,7 +74,10 @@ impl Store for TableStore {
             // No row has met the statement's condition.
             Ok(_) => Ok(None),
             Err(error) if is_conflict(&error) => Ok(None),
-            Err(error) => Err(error),
+            Err(error) => {
+                self.was_full.fetch_or(is_full(&error), Ordering::Relaxed);
+                Err(error)
+            }
         }
     }
 
@@ -109,6 +114,11 @@ impl Store for TableStore {
     }
 
     async fn check_creation(&self) -> Result<()> {
+        // The check for space writes 28 KB, which is too much for every health check.
+        if self.was_full.load(Ordering::Relaxed) {
+            self.table.check_space().await?;
+            self.was_full.store(false, Ordering::Relaxed);
+        }
         let [insert, _update, _delete] = sql::permission_checks();
         self.table.change(&insert).await.map(drop)
     }
@@ -118,8 +128,12 @@ impl Store for TableStore {
     }
 
     async fn diagnose(&self) -> Vec<Finding> {
-        let finding = preflight::check_permissions(&self.table).await;
-        vec![finding.unwrap_or_else(|error| Finding::refused("table", error, ""))]
+        let mut findings = match preflight::check_permissions(&self.table).await {
+            Ok(finding) => vec![finding],
+            Err(error) => return vec![Finding::refused("table", error, "")],
+        };
+        findings.extend(preflight::check_space(&self.table).await);
+        findings
     }
 
     fn close(&self) {

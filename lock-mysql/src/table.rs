@@ -3,7 +3,7 @@ use std::sync::Arc;
 use lock_core::{Error, LockName, Result};
 use lock_record::{InvalidRecord, Key, Kind, Record, ServerTime, Snapshot, Stored};
 
-use crate::error::{NO_SUCH_TABLE, code, invalid_response, read_only};
+use crate::error::{NO_SUCH_TABLE, code, invalid_response, is_conflict, read_only};
 use crate::pool::Pool;
 use crate::sql;
 
@@ -71,6 +71,14 @@ impl Table {
                 self.pool.execute(sql).await
             }
             result => result,
+        }
+    }
+
+    /// Fails if the table cannot grow. It changes nothing.
+    pub(crate) async fn check_space(&self) -> Result<()> {
+        match self.change(&sql::space_check()).await {
+            Err(error) if is_conflict(&error) => Ok(()),
+            result => result.map(drop),
         }
     }
 

@@ -84,6 +84,12 @@ impl Operation {
     }
 
     pub(crate) fn of(claim: &Claim, action: Action) -> Self {
+        if claim.is_health_check() {
+            // Each check gets a new name. A repeated one would never add a row to `lock_stripes`, as new locks do, and
+            // so could keep passing on a full disk.
+            let name = LockName::new(format!("trial of {}", claim.owner)).expect("the name is valid");
+            return Self::new(&name, claim.owner.to_string(), action);
+        }
         Self { is_shared: claim.mode == Mode::Shared, ..Self::new(&claim.name, claim.owner.to_string(), action) }
     }
 

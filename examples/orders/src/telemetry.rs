@@ -12,7 +12,7 @@ use tracing_subscriber::prelude::*;
 
 /// Starts logging, and exports spans to `collector` if there is one. Shut the result down to send the last spans.
 pub fn start(collector: Option<&str>) -> anyhow::Result<Option<SdkTracerProvider>> {
-    let provider = collector.map(exporting_to).transpose()?;
+    let provider = collector.filter(|url| !url.is_empty()).map(exporting_to).transpose()?;
     let traces = provider.as_ref().map(|provider| {
         // The spans of fencelock have the level DEBUG.
         let targets = Targets::new().with_default(Level::INFO).with_target("lock_core::spans", Level::DEBUG);

@@ -136,6 +136,8 @@ fn consequence(finding: &Finding) -> &str {
 /// generic one for the kind of error.
 fn remedy(finding: &Finding) -> &str {
     match (finding.remedy.as_str(), finding.error.as_ref().map(Error::kind)) {
+        // The error says why, and the service has responded to the earlier checks.
+        ("", _) if finding.check == "health" => "",
         ("", Some(ErrorKind::Unavailable)) => {
             "check that the service is running, that the address is correct, and that no firewall blocks it"
         }

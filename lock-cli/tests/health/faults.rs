@@ -2,11 +2,13 @@
 use std::time::Duration;
 
 use lock_lab::Relay;
-use lock_matrix::{Access, Deployment, Kind, Options};
+use lock_matrix::{Access, Deployment, Kind, Options, until};
 use serde_json::json;
 
 use super::admin;
-use super::verdicts::assert_both_follow;
+use super::small_disk::{self, User};
+use super::verdicts::{TIMEOUT, assert_both_follow};
+use crate::support::{Locks, done};
 
 pub(super) async fn refused_connections(kind: Kind) {
     let service = Deployment::relayed(kind).await;
@@ -50,6 +52,38 @@ pub(super) async fn a_full_service(kind: Kind) {
     let service = Deployment::start_with(kind, Options { settings, ..Options::default() }).await.unwrap();
     let causes = ["memory", "space", "quota", "Quota"];
     assert_both_follow(service.url(), &causes, async |is_on| admin::fill(&service, is_on).await).await;
+}
+
+/// A database keeps granting the locks whose rows fit into its pages, so this starts from the first lock that fails.
+pub(super) async fn a_database_on_a_full_disk(kind: Kind) {
+    let test = format!("a_database_on_a_full_disk({})", kind.scheme());
+    let Some(_disk) = small_disk::enter(&test, "400m", User::Nobody) else { return };
+    let service = Deployment::start(kind).await;
+    let locks = lock_config::connect(&service.url()).await.unwrap();
+    let doctor = async || done(&mut Locks::at(service.url()).lockctl(&["doctor"])).await;
+    let cycle =
+        async |number: usize| locks.lock(format!("orders/{number}")).wait(Duration::ZERO).run(async |_| ()).await;
+    for number in 0..200 {
+        cycle(number).await.unwrap();
+    }
+    locks.check_health(TIMEOUT).await.unwrap();
+    assert!(matches!(doctor().await.status, Some(0 | 1)));
+
+    small_disk::shell(small_disk::FILL);
+    let mut number = 200;
+    while cycle(number).await.is_ok() {
+        number += 1;
+    }
+    for _ in 0..5 {
+        let refusal = doctor().await;
+        assert!(refusal.status == Some(69) && refusal.stdout.contains("free up space"), "{refusal:?}");
+    }
+    until(async || locks.check_health(TIMEOUT).await.is_err()).await;
+
+    small_disk::shell(small_disk::FREE);
+    until(async || cycle(number).await.is_ok()).await;
+    locks.check_health(TIMEOUT).await.unwrap();
+    assert!(matches!(doctor().await.status, Some(0 | 1)));
 }
 
 pub(super) async fn a_read_only_service(kind: Kind) {

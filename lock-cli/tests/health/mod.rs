@@ -1,8 +1,9 @@
 //! The health check and doctor fail whenever a service grants no locks, and a health check leaves it as it was.
 mod admin;
 mod faults;
-pub(crate) mod files;
+mod files;
 mod side_effects;
+mod small_disk;
 mod verdicts;
 
 use std::time::Duration;
@@ -22,7 +23,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_each_with(faults::a_withdrawn_permission, distance).on_servers();
     tests
         .on_servers(faults::a_full_service)
-        .except(&[Postgres, MySql], "it has no quota, and is full only with its disk")
+        .except(&[Postgres, MySql], "it has no quota, so `a_database_on_a_full_disk` covers it")
         .and_cluster()
         .in_ci(&[Redis, Etcd]);
     tests
@@ -32,6 +33,7 @@ pub(crate) fn register(tests: &mut Tests) {
         .in_ci(&[Postgres]);
     if containers::are_permitted() {
         tests.add(None, calls![files::test(Missing), files::test(Denied), files::test(Full), files::test(ReadOnly)]);
+        tests.on_each(faults::a_database_on_a_full_disk).only(&[Postgres, MySql]);
     }
     tests.on_each(side_effects::checks_of_many_clients_pass_beside_held_locks).and_cluster().in_ci(&[Kind::File, Etcd]);
     tests.add(None, tests![side_effects::file_checks_leave_nothing_that_grows]);

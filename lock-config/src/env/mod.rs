@@ -21,7 +21,8 @@ impl LockConfig {
     /// - `LOCK_URL` is a URL. If both are set, it replaces the configuration, except for the fields `namespace`,
     ///   `takeover_delay` and `require`.
     ///
-    /// A setting that has no effect, such as a misplaced field, is logged as a `lock.config_ignored` event.
+    /// A setting that has no effect is logged as a `lock.config_ignored` event. That is a misplaced field, or a file
+    /// that does not exist while `LOCK_URL` is set.
     ///
     /// # Errors
     ///

@@ -22,10 +22,10 @@ impl LockClient {
     ///
     /// Unlike a read, it fails on a full or read-only server. It also fails while the client is draining or overloaded,
     /// if any primary of a Redis Cluster grants no locks, and while a lock delay is due or running. It does not start
-    /// that delay.
+    /// that delay. A SQL database on a full disk can still grant some locks, including this one.
     ///
-    /// It costs about as much as one lock, so it can run every few seconds. All clients of a service share 64 names for
-    /// the test lock. The check has no span, and is not counted in the metrics.
+    /// It costs about as much as one lock, so it can run every few seconds. It leaves nothing that grows, has no span,
+    /// and is not counted in the metrics.
     ///
     /// # Errors
     ///

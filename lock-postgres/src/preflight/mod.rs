@@ -8,12 +8,13 @@ use lock_core::internal::Depth;
 use lock_core::{Backend, Claim, ErrorKind, Finding, Weakness};
 use lock_net::verification_warning;
 use tokio::time::timeout;
+use tokio_postgres::error::SqlState;
 
 use self::server_settings::Settings;
 use crate::PostgresConfig;
 use crate::dial::Dialer;
 use crate::dispatcher::Dispatcher;
-use crate::error::column;
+use crate::error::{column, has_code};
 use crate::install::Installer;
 use crate::listener::Listener;
 use crate::primary::{TWO_PRIMARIES, TwoPrimaries};
@@ -34,6 +35,12 @@ const OLD_SNAPSHOT: &str = "
         UNION ALL SELECT age(transaction), 'a prepared transaction' FROM pg_prepared_xacts
         WHERE database = current_database()
     ) AS snapshots (age, holder) WHERE age >= 5000 ORDER BY age DESC LIMIT 1";
+
+const DISK_REMEDY: &str = "free up space on the server's disk";
+
+/// Makes the server write a temporary file of about 140 KB, which needs no permission and leaves nothing behind.
+const TEMPORARY_FILE: &str =
+    "SELECT count(*) FROM generate_series(length(set_config('work_mem', '64kB', true)), 10000)";
 
 /// Checks the settings, and tries out a lock.
 pub(crate) async fn essential_checks(
@@ -82,6 +89,7 @@ async fn trial(backend: &dyn Backend, dialer: &Dialer, dispatcher: &Dispatcher, 
         Err(error) if error.kind() == ErrorKind::Denied && dispatcher.installer.state().procedure.is_none() => {
             Finding::refused("rights", error, "an administrator has to prepare the schema")
         }
+        Err(error) if has_code(&error, &[SqlState::DISK_FULL]) => Finding::refused("storage", error, DISK_REMEDY),
         Err(error) => Finding::refused("rights", error, ""),
     }
 }
@@ -105,6 +113,7 @@ pub(crate) async fn all_checks(
 
     let (snapshot, notifications, hosts) =
         tokio::join!(old_snapshot(dispatcher), notifications(dialer, listener), primaries(dialer));
+    findings.extend(full_disk(dispatcher).await);
     findings.extend(snapshot);
     findings.push(notifications);
     findings.extend(hosts);
@@ -147,6 +156,12 @@ fn other_schemas(config: &PostgresConfig, others: &[String]) -> Option<Finding> 
     } else {
         Some(Finding::warning("schemas", found, consequence, remedy))
     }
+}
+
+/// Refuses a server whose disk is full. The trial lock does not show that if its rows fit into existing pages.
+async fn full_disk(dispatcher: &Dispatcher) -> Option<Finding> {
+    let error = dispatcher.query(Statement::select(TEMPORARY_FILE)).await.err()?;
+    has_code(&error, &[SqlState::DISK_FULL]).then(|| Finding::refused("storage", error, DISK_REMEDY))
 }
 
 /// Returns a note about an old snapshot. Returns `None` if there is no such snapshot, or if the query fails, as it does
