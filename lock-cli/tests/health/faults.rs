@@ -58,7 +58,9 @@ pub(super) async fn a_full_service(kind: Kind) {
 pub(super) async fn a_database_on_a_full_disk(kind: Kind) {
     let test = format!("a_database_on_a_full_disk({})", kind.scheme());
     let Some(_disk) = small_disk::enter(&test, "400m", User::Nobody) else { return };
-    let service = Deployment::start(kind).await;
+    // With a binary log, MySQL waits for space instead of failing, which is the case of an unresponsive service.
+    let settings: &[&str] = if kind == Kind::MySql { &["--skip-log-bin"] } else { &[] };
+    let service = Deployment::start_with(kind, Options { settings, ..Options::default() }).await.unwrap();
     let locks = lock_config::connect(&service.url()).await.unwrap();
     let doctor = async || done(&mut Locks::at(service.url()).lockctl(&["doctor"])).await;
     let cycle =
