@@ -5,7 +5,7 @@ use std::process::Command;
 use super::admin::run;
 
 /// The variable with the path of the file system. It is set only in the namespace.
-const DISK: &str = "LOCK_TEST_DISK";
+const DISK: &str = "SMALL_DISK";
 
 pub(super) const FILL: &str = "! cat /dev/zero >disk/full";
 pub(super) const FREE: &str = "rm disk/full";
