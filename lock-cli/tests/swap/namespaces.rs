@@ -24,8 +24,8 @@ set -e
 lockctl list --json > staging.list
 export LOCK_CONFIG=production.json
 lockctl list --json
-lockctl inspect nightly --last-period 2>/dev/null
-lockctl release job --force 2>/dev/null
+lockctl inspect nightly --last-period
+lockctl release job --force
 lockctl reset nightly
 lockctl run -n readers -- echo "no reader"
 sh hold_all echo "production ran"
@@ -56,9 +56,20 @@ pub(super) async fn one_configuration_runs_every_primitive(kind: Kind, round_tri
     shell.write("beside_production", BESIDE_PRODUCTION);
     // At a distance, each lockctl in the script needs many round trips.
     let script = shell.run_within(4 * TEST_TIMEOUT, "LOCK_CONFIG=staging.json sh hold_all sh beside_production", "");
-    let expected = "[]\n\"nightly\" has no recorded period\n\"job\" was not held\n\"nightly\" had no recorded period\n\
-                    no reader\nproduction ran\n";
-    assert_eq!(script.await, (0, expected.to_owned()));
+    let (status, output) = script.await;
+    // These hints depend on the backend. `commands_name_their_namespace_and_the_others` checks them.
+    let lines = Vec::from_iter(output.lines().filter(|line| !line.contains(r#"is held in namespace "staging";"#)));
+    let expected = vec![
+        "[]",
+        r#""nightly" has no recorded period"#,
+        r#"lockctl: looked in namespace "staging.2""#,
+        r#""job" was not held"#,
+        r#"lockctl: looked in namespace "staging.2""#,
+        r#""nightly" had no recorded period"#,
+        "no reader",
+        "production ran",
+    ];
+    assert_eq!((status, lines), (0, expected));
     let listed: Vec<Value> =
         serde_json::from_slice(&fs::read(shell.directory().join("staging.list")).unwrap()).unwrap();
     let names = Vec::from_iter(listed.iter().map(|holder| &holder["name"]));

@@ -50,5 +50,5 @@ pub(super) async fn what_the_backend_cannot_do_is_reported(kind: Kind) {
     let holder_polls = matches!(kind, Kind::MySql | Kind::S3) || (kind == Kind::File && cfg!(fencelock_portable));
     assert_eq!((released.status, warns), (Some(0), holder_polls), "{released:?}");
     let repeated = done(&mut locks.lockctl(&["release", "job", "--force"])).await;
-    assert!(repeated.stderr.lines().all(|line| line.starts_with(WITHOUT_NAMESPACE)), "{repeated:?}");
+    assert!(repeated.stderr.starts_with(WITHOUT_NAMESPACE) && repeated.stderr.lines().count() == 1, "{repeated:?}");
 }

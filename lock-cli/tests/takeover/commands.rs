@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::support::service::redis_command;
 use crate::support::shell::Shell;
-use crate::support::{Locks, done, pid, send};
+use crate::support::{Locks, WITHOUT_NAMESPACE, done, pid, send};
 
 const DELAY: [&str; 2] = ["--takeover-delay", "3s"];
 
@@ -63,7 +63,8 @@ pub(super) async fn the_delay_reaches_nested_runs_and_other_urls() {
         shell.expect(&format!("{script} && lockctl inspect --url $LOCAL {name}"), "", 0, part).await;
     }
     shell.expect("lockctl reset --url $LOCAL @takeover:e", "", 0, "was deleted").await;
-    assert_eq!(shell.run("lockctl inspect --url $LOCAL e 2>/dev/null", "").await, (0, "\"e\" is free\n".to_owned()));
+    let free = format!("\"e\" is free\n{WITHOUT_NAMESPACE}; `lockctl list @ns:` shows the others\n");
+    assert_eq!(shell.run("lockctl inspect --url $LOCAL e", "").await, (0, free));
 }
 
 pub(super) async fn mistakes_are_explained() {
