@@ -116,7 +116,7 @@ impl Services {
     /// Chooses the token of a claim that both services have granted, and then confirms both grants by an extension.
     async fn grant(&self, claim: &Claim, state: State) -> Result<Grant> {
         let record = if claim.is_health_check() {
-            // A repair would copy the record of a rehearsal to the new service, where it could no longer be discarded.
+            // A repair would copy the record of a rehearsal to the new service, and so make it permanent.
             self.read_record().await?
         } else {
             self.id.record(self.raise_watermark(&self.id.name, 0).await?)
