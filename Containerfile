@@ -6,7 +6,7 @@
 # To run a job under a lock, add this to the job's own image, which needs glibc 2.36 or newer:
 #
 #   COPY --from=lockctl /usr/local/bin/lockctl /usr/local/bin/
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN cargo install --locked --path lock-cli --root /usr/local

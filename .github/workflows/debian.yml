@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: ${{ inputs.timeout-minutes }}
     container:
       # A fixed version, since a new clippy can add warnings.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests leave orphans for process 1 to reap, create namespaces and mounts, and keep server data in /dev/shm.
       options: --init --privileged --shm-size 8g
     steps:

@@ -383,8 +383,6 @@ impl fmt::Display for ErrorKind {
 
 #[cfg(test)]
 mod tests {
-    use std::error::Error as _;
-
     use super::*;
 
     #[test]

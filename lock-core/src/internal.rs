@@ -6,9 +6,8 @@ pub use crate::backend::{
     AttemptHandle, CallScope, Depth, ListingLimits, SharedAttempt, names_after, parse_watermark, scrub, wait_for_permit,
 };
 pub use crate::base::{
-    Backoff, DurationError, Lazy, MASK, OnceBox, PerProcess, URL_LIMIT, display_fn, excerpt, is_invisible,
-    is_plain_role, jitter, lock, parse_duration, pop_front_if, printable, quoted, shell_word, show_path, truncate,
-    visible, with_causes,
+    Backoff, DurationError, Lazy, MASK, OnceBox, PerProcess, URL_LIMIT, excerpt, is_invisible, is_plain_role, jitter,
+    lock, parse_duration, printable, quoted, shell_word, show_path, truncate, visible, with_causes,
 };
 pub use crate::client::block_on;
 pub use crate::lease::first_loss;

@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use lock_core::internal::{PerProcess, lock, pop_front_if};
+use lock_core::internal::{PerProcess, lock};
 use lock_core::{BootTime, Clock, OwnerId};
 use tokio::sync::OwnedMutexGuard;
 
@@ -86,7 +86,7 @@ pub(crate) fn is_busy(owner: OwnerId) -> bool {
 pub(crate) fn mark_released(owner: OwnerId) {
     let now = Clock::system().now();
     let mut claims = claims();
-    while let Some(expired) = pop_front_if(&mut claims.expirations, |expiration| expiration.at <= now) {
+    while let Some(expired) = claims.expirations.pop_front_if(|expiration| expiration.at <= now) {
         claims.released.remove(&expired.owner);
     }
     if let Entry::Vacant(vacant) = claims.released.entry(owner) {

@@ -2,7 +2,6 @@
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-use lock_core::internal::display_fn;
 use lock_core::{LockName, OwnerId};
 
 use crate::config::RedisConfig;
@@ -34,7 +33,7 @@ impl Keys {
 
     /// Returns the key of a lock, which is also the Pub/Sub channel on which its release is published.
     pub fn lock<'a>(&'a self, name: &'a LockName) -> impl Display + Sync + 'a {
-        display_fn(move |f| write_all(f, [&self.prefix, name.as_str()]))
+        fmt::from_fn(move |f| write_all(f, [&self.prefix, name.as_str()]))
     }
 
     /// Returns the key that stores the highest token issued so far. There is one such key for the prefix, or in a
@@ -45,7 +44,7 @@ impl Keys {
 
     /// Returns the key of the tombstone of a released claim.
     pub(crate) fn tombstone<'a>(&'a self, name: &'a LockName, owner: OwnerId) -> impl Display + Sync + 'a {
-        display_fn(move |f| {
+        fmt::from_fn(move |f| {
             self.auxiliary(name, "released ", "").fmt(f)?;
             owner.fmt(f)
         })
@@ -79,12 +78,12 @@ impl Keys {
     /// Returns the key of the lock delay's marker. In a cluster, this key is in the same slot as the locks only if the
     /// prefix has a hash tag.
     pub(crate) fn delay_marker(&self) -> impl Display + Sync + '_ {
-        display_fn(move |f| write_all(f, [&self.prefix, "\tdelay"]))
+        fmt::from_fn(move |f| write_all(f, [&self.prefix, "\tdelay"]))
     }
 
     /// Returns the key that lists the lock delays with which clients have requested locks.
     pub(crate) fn delay_values(&self) -> impl Display + Sync + '_ {
-        display_fn(move |f| write_all(f, [&self.prefix, "\tdelay values"]))
+        fmt::from_fn(move |f| write_all(f, [&self.prefix, "\tdelay values"]))
     }
 
     /// Returns the slot that selects this lock's batch. Locks are batched by slot, because a script can use the keys of
@@ -105,7 +104,7 @@ impl Keys {
 
     /// Returns a key that is in the slot of the lock `name`, and ends with `kind` and `suffix`.
     fn auxiliary<'a>(&'a self, name: &'a LockName, kind: &'a str, suffix: &'a str) -> impl Display + Sync + 'a {
-        display_fn(move |f| {
+        fmt::from_fn(move |f| {
             if self.needs_tag {
                 let tag = tag_for(slot_of(&self.prefix, name.as_str()));
                 write!(f, "{}\t{{{tag}}}{kind}{suffix}", self.prefix)
@@ -117,7 +116,7 @@ impl Keys {
 
     /// Returns an auxiliary key for a lock: `<prefix>\t<word> <name>`.
     pub fn beside<'a>(&'a self, name: &'a LockName, word: &'a str) -> impl Display + Sync + 'a {
-        display_fn(move |f| write!(f, "{}\t{word} {name}", self.prefix))
+        fmt::from_fn(move |f| write!(f, "{}\t{word} {name}", self.prefix))
     }
 
     /// Returns a pattern for the keys of all locks whose names start with `name_prefix`.

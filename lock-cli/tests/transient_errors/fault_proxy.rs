@@ -86,7 +86,7 @@ async fn forward(
         if length == 0 {
             return Ok(());
         }
-        let previous = countdown.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let previous = countdown.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         let fails = previous == Ok(1);
         if !fails {
             server.write_all(&request[..length]).await?;

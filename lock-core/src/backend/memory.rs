@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use tokio::sync::Notify;
 
 use super::watermark::names_after;
-use crate::base::{lock, pop_front_if};
+use crate::base::lock;
 use crate::{
     About, Attempt, Backend, BootTime, Capabilities, Claim, Clock, Contention, Error, ErrorKind, ExpiryClock,
     Extension, Fencing, FencingToken, Grant, Holder, LockName, Mode, Notice, Order, OwnerId, Page, Place, Release,
@@ -82,7 +82,7 @@ impl MemoryBackend {
     fn locks(&self) -> (MutexGuard<'_, Locks>, BootTime) {
         let mut locks = lock(&self.locks);
         let now = self.clock.now();
-        while let Some((_, owner)) = pop_front_if(&mut locks.tombstone_expiries, |(until, _)| *until <= now) {
+        while let Some((_, owner)) = locks.tombstone_expiries.pop_front_if(|(until, _)| *until <= now) {
             locks.tombstones.remove(&owner);
         }
         (locks, now)

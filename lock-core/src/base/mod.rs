@@ -1,7 +1,6 @@
 //! General helpers that know nothing about locks. They import nothing from the rest of the crate.
 
 mod backoff;
-mod backports;
 mod causes;
 mod duration;
 #[cfg(test)]
@@ -17,7 +16,6 @@ mod text;
 
 pub(crate) use self::backoff::HINT_BACKOFF;
 pub use self::backoff::{Backoff, jitter};
-pub use self::backports::{display_fn, pop_front_if};
 pub use self::causes::with_causes;
 pub use self::duration::{DurationError, parse_duration};
 pub(crate) use self::inbox::{Inbox, Task};

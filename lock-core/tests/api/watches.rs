@@ -66,8 +66,7 @@ impl Backend for OneConnection {
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
         let _connection = self.connection.lock().await;
-        #[allow(deprecated, reason = "`try_update` requires Rust 1.95")]
-        let decremented = self.hanging.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1));
+        let decremented = self.hanging.try_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1));
         if decremented.is_ok() {
             pending().await
         }

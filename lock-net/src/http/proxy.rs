@@ -50,8 +50,7 @@ impl Proxy {
         // hyper-util parses the URL of a proxy only while it matches the proxy to a server, so this matches it to a
         // dummy server.
         let any_server = Uri::from_static("https://server");
-        #[allow(deprecated, reason = "its replacements require hyper-util 0.1.23")]
-        let url = Matcher::builder().https(url).build().intercept(&any_server).ok_or_else(invalid)?;
+        let url = Matcher::builder().https(url).build_lossy().intercept(&any_server).ok_or_else(invalid)?;
         let (protocol, default_port) = match url.uri().scheme_str() {
             Some("http") => (Protocol::Http, 80),
             Some("https") => (Protocol::Https, 443),

@@ -141,8 +141,7 @@ fn is_exempt(no_proxy: &str, server: &Address) -> bool {
         return true;
     }
     let hosts = entries.map(|entry| entry.strip_suffix(&port).unwrap_or(entry).trim_matches(['*', '[', ']']));
-    #[allow(deprecated, reason = "its replacements require hyper-util 0.1.23")]
-    let matcher = Matcher::builder().https("proxy").no(Vec::from_iter(hosts).join(",")).build();
+    let matcher = Matcher::builder().https("proxy").no(Vec::from_iter(hosts).join(",")).build_lossy();
     format!("https://{server}").parse::<Uri>().is_ok_and(|uri| matcher.intercept(&uri).is_none())
 }
 

@@ -4,11 +4,11 @@
 //! publishing on that channel. If the message has no receivers, the server knows that the waiter has exited.
 pub(crate) mod advisory;
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use lock_core::internal::{display_fn, lock};
+use lock_core::internal::lock;
 use lock_core::{Claim, ErrorKind, LockName, OwnerId, Place, Result};
 use redis::Value;
 use tokio::time::{Instant, timeout};
@@ -156,7 +156,7 @@ pub(crate) const NO_TICKET: &str = "";
 
 /// Returns the claim's ticket as an argument of a script.
 pub(crate) fn ticket_of(claim: &Claim) -> impl Display + Sync + '_ {
-    display_fn(|f| match Position::of(claim) {
+    fmt::from_fn(|f| match Position::of(claim) {
         Some(position) => position.ticket.fmt(f),
         None => f.write_str(if claim.unsure { ANY_TICKET } else { NO_TICKET }),
     })

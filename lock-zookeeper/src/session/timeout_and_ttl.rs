@@ -3,7 +3,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use lock_core::BootTime;
-use lock_core::internal::pop_front_if;
 
 /// The TTL of a lease is at most this fraction of the session timeout. Conversely, the client requests a session
 /// timeout of 5/3 of the TTL. With that margin, an extension after a third of the TTL can grant the whole TTL again.
@@ -108,8 +107,8 @@ impl SessionTimeout {
 
     /// Records a write that has just been acknowledged.
     pub(crate) fn record_write(&mut self, sent: BootTime, now: BootTime) {
-        let is_confirmed = |earlier: &Write| sent.since(earlier.acknowledged) >= self.timeout / 4;
-        while let Some(confirmed) = pop_front_if(&mut self.writes, is_confirmed) {
+        let is_confirmed = |earlier: &mut Write| sent.since(earlier.acknowledged) >= self.timeout / 4;
+        while let Some(confirmed) = self.writes.pop_front_if(is_confirmed) {
             self.since = self.since.max(confirmed.sent);
         }
         // Keep at most one write per fiftieth of the timeout. That is precise enough, and keeps the list short at any

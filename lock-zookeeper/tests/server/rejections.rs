@@ -63,7 +63,7 @@ async fn throttle(server: SocketAddr, remaining: Arc<AtomicUsize>) -> SocketAddr
                     return;
                 }
                 let decremented =
-                    remaining.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |count| count.checked_sub(1));
+                    remaining.try_update(Ordering::SeqCst, Ordering::SeqCst, |count| count.checked_sub(1));
                 if decremented.is_ok() {
                     response.splice(ERROR_CODE.start.., THROTTLED);
                 }

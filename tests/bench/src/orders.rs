@@ -45,7 +45,7 @@ impl Orders {
         let orders = Arc::clone(self);
         JoinSet::from_iter([async move {
             let started = Instant::now();
-            for number in 0_u32.. {
+            for number in 0..u32::MAX {
                 while f64::from(number) > started.elapsed().as_secs_f64() * rate {
                     sleep(Duration::from_millis(1)).await;
                 }

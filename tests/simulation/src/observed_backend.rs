@@ -4,7 +4,7 @@ use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use lock_core::internal::{TAKEOVER_MARK_PREFIX, display_fn};
+use lock_core::internal::TAKEOVER_MARK_PREFIX;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Error, ErrorKind, Extension, FencingToken, Holder, LockName, Release,
     Result, Watching, async_trait,
@@ -44,7 +44,7 @@ impl ObservedBackend {
         safety::check_request(world, *service, number, request, claim);
         let response = call.await;
         match &response {
-            Ok(response) => log(format_args!("  -> {}", display_fn(|f| f.write_str(&describe(response))))),
+            Ok(response) => log(format_args!("  -> {}", fmt::from_fn(|f| f.write_str(&describe(response))))),
             Err(error) => log(format_args!("  -> {}: {error}", error.kind())),
         }
         response

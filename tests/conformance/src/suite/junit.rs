@@ -14,7 +14,7 @@ type Xml = Writer<Vec<u8>>;
 
 /// Returns an XML document with one `testsuite` element per suite. Each element contains the suite's selected cases.
 pub(super) fn render(runs: &[(&Suite, &Results)]) -> String {
-    let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
+    let mut xml = Writer::new_with_indent(Vec::new(), ' ', 2);
     write_document(&mut xml, runs).expect("writing to memory cannot fail");
     String::from_utf8_lossy(&xml.into_inner()).into_owned() + "\n"
 }

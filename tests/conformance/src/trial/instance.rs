@@ -72,9 +72,8 @@ impl Instance {
 
     /// Uses up one recorded cancellation, and returns `false` if none is left. Each cancellation excuses a single
     /// `Unavailable` error.
-    #[allow(deprecated, reason = "`try_update` requires Rust 1.95")]
     pub(crate) fn take_cancellation(&self) -> bool {
-        self.cancellations.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1)).is_ok()
+        self.cancellations.try_update(Ordering::Relaxed, Ordering::Relaxed, |count| count.checked_sub(1)).is_ok()
     }
 
     /// Completes when the next acquire request gets a response. Only then is it certain that the service has seen the

@@ -254,7 +254,7 @@ fn the_junit_report_has_every_outcome() {
         let mut found = Vec::new();
         loop {
             match reader.read_event().unwrap() {
-                Event::Start(tag) | Event::Empty(tag) => found.push(String::from_utf8_lossy(tag.name().0).into_owned()),
+                Event::Start(tag) | Event::Empty(tag) => found.push(tag.name().0.to_owned()),
                 Event::Eof => break,
                 _ => {}
             }
