@@ -1,6 +1,7 @@
 //! A process, as the [platform](crate::platform) reports it.
 use std::fmt;
 
+use lock_core::internal::printable;
 use rustix::process::Signal;
 
 /// A snapshot of a process. The ID of its parent, group or session is 0 if that is outside of this PID namespace.
@@ -26,7 +27,7 @@ impl fmt::Display for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.id {
             ..0 => write!(f, "process group {}", -self.id),
-            id => write!(f, "{} (process {id})", self.program.escape_debug()),
+            id => write!(f, "{} (process {id})", printable(&self.program)),
         }
     }
 }

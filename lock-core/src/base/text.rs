@@ -1,16 +1,22 @@
 //! Formatting of untrusted text for terminals and logs.
 
 /// Returns whether `c` has no visible glyph of its own. The ASCII space and ordinary combining marks count as visible.
+///
+/// This decides which URLs are valid, so it does not use `escape_debug`, whose rules change with the Rust version.
 pub fn is_invisible(c: char) -> bool {
     match c {
         _ if c.is_ascii() => c.is_control(),
-        // Fillers, variation selectors and the blank braille pattern. They are invisible although their Unicode
-        // categories count as printable.
+        // Format characters, such as the soft hyphen, joiners and bidirectional marks.
+        '\u{ad}' | '\u{600}'..='\u{605}' | '\u{61c}' | '\u{6dd}' | '\u{70f}' | '\u{890}' | '\u{891}' => true,
+        '\u{8e2}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}' => true,
+        '\u{feff}' | '\u{fff0}'..='\u{fffb}' | '\u{110bd}' | '\u{110cd}' | '\u{13430}'..='\u{1343f}' => true,
+        '\u{1bca0}'..='\u{1bca3}' | '\u{1d173}'..='\u{1d17a}' => true,
+        // Fillers, variation selectors and the blank braille pattern.
         '\u{34f}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}' | '\u{180b}'..='\u{180f}' => true,
-        '\u{2800}' | '\u{3164}' | '\u{fe00}'..='\u{fe0f}' | '\u{ffa0}' | '\u{e0100}'..='\u{e01ef}' => true,
-        // `str::escape_debug` escapes unprintable characters. It also escapes a combining mark, but only at the start
-        // of a string, so put a space before `c`.
-        _ => format!(" {c}").escape_debug().nth(1) != Some(c),
+        '\u{2800}' | '\u{3164}' | '\u{fe00}'..='\u{fe0f}' | '\u{ffa0}' => true,
+        // Private use and noncharacters. The last three planes also have the tags, and more variation selectors.
+        '\u{e000}'..='\u{f8ff}' | '\u{fdd0}'..='\u{fdef}' | '\u{fffe}' | '\u{ffff}' | '\u{e0000}'.. => true,
+        _ => c.is_control() || c.is_whitespace(),
     }
 }
 
@@ -70,7 +76,24 @@ pub fn truncate(text: &str, limit: usize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use unicode_properties::{GeneralCategory, GeneralCategoryGroup, UnicodeGeneralCategory};
+
     use super::*;
+
+    #[test]
+    fn the_invisible_characters_agree_with_the_unicode_categories() {
+        let is_blank = |c: char| {
+            "\u{34f}\u{115f}\u{1160}\u{17b4}\u{17b5}\u{2800}\u{3164}\u{ffa0}".contains(c)
+                || matches!(c, '\u{180b}'..='\u{180f}' | '\u{fe00}'..='\u{fe0f}' | '\u{e0100}'..='\u{e01ef}')
+        };
+        for c in ('\0'..=char::MAX).filter(|c| c.general_category() != GeneralCategory::Unassigned) {
+            let expected = match c.general_category_group() {
+                GeneralCategoryGroup::Separator | GeneralCategoryGroup::Other => c != ' ',
+                _ => is_blank(c),
+            };
+            assert_eq!(is_invisible(c), expected, "{}", c.escape_unicode());
+        }
+    }
 
     #[test]
     fn only_invisible_characters_and_backslashes_are_escaped() {
