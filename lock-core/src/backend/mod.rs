@@ -56,9 +56,8 @@ pub use self::watermark::{names_after, parse_watermark};
 
 /// The interface between the client and a lock service. It is the only trait that a backend crate must implement.
 ///
-/// The [contract](crate::contract) specifies each method, and the conformance suite checks it. The core owns waiting,
-/// backoff and extension scheduling. A backend executes single calls, within which it may reconnect, fail over or
-/// resend a request.
+/// The [contract] specifies each method, and the conformance suite checks it. The core owns waiting, backoff and
+/// extension scheduling. A backend executes single calls, within which it may reconnect, fail over or resend a request.
 ///
 /// A backend's constructors are synchronous and open no connections. Connections are opened by the first call, on the
 /// runtime that polls it. Each backend instance belongs to one client.

@@ -23,7 +23,7 @@ pub(super) struct History {
 impl History {
     /// Reads the records of all migrations from the client's service. A failure is returned as a finding that is only a
     /// note, since a client works without the permission to list.
-    #[expect(clippy::result_large_err, reason = "it is returned once, after a request")]
+    #[allow(clippy::result_large_err, reason = "it is returned once, after a request")]
     pub(super) async fn read(client: &LockClient) -> Result<Self, Finding> {
         let read = async {
             let ids = client.list_watermarks().await?.into_iter().filter_map(|name| Id::parse(&name));
