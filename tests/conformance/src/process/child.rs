@@ -19,6 +19,7 @@ use crate::process::protocol::{Command, Output, Request, Response};
 use crate::process::workloads::stress::StressWorkload;
 use crate::suite::failure::{AttemptFailure, is_expiry};
 use crate::suite::time_scale::TimeScale;
+use crate::trial::connecting::connect_with;
 use crate::trial::instance::Instance;
 use crate::trial::monitor::Monitor;
 
@@ -112,6 +113,9 @@ impl Executor {
 
     async fn execute(self, request: Request) {
         let response = match request.command {
+            Command::Connect { name, ttl } => {
+                into_response(connect_with(&self.lock(&name, ttl)).await.map(|()| Response::Done))
+            }
             Command::Acquire { name, ttl } => self.acquire(request.number, &self.lock(&name, ttl)).await,
             Command::TryAcquire { name, ttl } => into_response(self.try_acquire(&name, ttl).await),
             Command::Extend => into_response(self.extend().await),

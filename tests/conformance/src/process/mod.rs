@@ -88,6 +88,13 @@ impl Process {
         self
     }
 
+    /// Connects to the service, so that a later lease does not have to cover the time to connect.
+    #[track_caller]
+    pub(crate) fn connects(&mut self) -> impl Future<Output = ()> {
+        let command = Command::Connect { name: self.trial.connect_name(), ttl: self.ttl };
+        self.send("connect", command).expect(Location::caller(), Response::Done)
+    }
+
     /// Acquires the lock and keeps holding it.
     #[track_caller]
     pub(crate) fn acquires(&mut self) -> impl Future<Output = FencingToken> {

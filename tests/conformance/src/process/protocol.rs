@@ -20,6 +20,8 @@ pub(crate) struct Request {
 /// acquires.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Command {
+    /// Acquire and release the lock, so that the process is connected.
+    Connect { name: LockName, ttl: Duration },
     /// Acquire the lock without a timeout, and hold it.
     Acquire { name: LockName, ttl: Duration },
     /// Try to acquire the lock once, and hold it.

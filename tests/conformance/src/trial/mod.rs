@@ -4,6 +4,7 @@ pub(crate) mod call_log;
 pub(crate) mod cancellation;
 mod cleanup;
 pub(crate) mod client_checks;
+pub(crate) mod connecting;
 pub(crate) mod contender;
 mod dead_connections;
 pub(crate) mod hooks;
@@ -213,15 +214,6 @@ impl Trial {
     /// Returns the case's lock on a new client. Its TTL outlasts the case, and it waits up to the wait limit.
     pub(crate) fn lock(&self) -> Lock {
         self.lock_of(&self.client())
-    }
-
-    /// Like [`lock`](Self::lock), for use while another client holds the lock. It makes one refused attempt, so that
-    /// the new client is already connected. Otherwise, connecting could take longer than a short wait timeout, and the
-    /// wait would end in `Unavailable` instead of `Timeout`.
-    pub(crate) async fn contended_lock(&self) -> Lock {
-        let lock = self.lock();
-        lock.is_refused().await;
-        lock
     }
 
     /// Like [`lock`](Self::lock), on the given client.

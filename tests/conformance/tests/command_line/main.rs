@@ -28,9 +28,10 @@ fn main() -> ExitCode {
 }
 
 fn tests() -> Vec<Trial> {
-    let tests: [(&str, fn()); 23] = [
+    let tests: [(&str, fn()); 24] = [
         ("an_empty_run_fails_on_request", an_empty_run_fails_on_request),
         ("a_child_process_follows_the_time_scale", a_child_process_follows_the_time_scale),
+        ("a_child_process_connects_before_its_short_lease", a_child_process_connects_before_its_short_lease),
         ("released_skips_stay_valid_in_version_8", released_skips_stay_valid_in_version_8),
         ("a_seed_repeats_a_stress_case_on_paused_time", a_seed_repeats_a_stress_case_on_paused_time),
         ("a_retry_is_printed_and_reported", a_retry_is_printed_and_reported),
@@ -320,6 +321,23 @@ fn a_child_process_follows_the_time_scale() {
     let output = suite.env("LOCK_CONFORMANCE_TIME_SCALE", "2").output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(stderr.contains("child: Timeouts { op_timeout: 30s, connect_timeout: 60s }"), "{output:?}");
+}
+
+/// As in the previous test, the cases fail after their process has acquired the lock.
+fn a_child_process_connects_before_its_short_lease() {
+    for case in [
+        "the_lock_of_a_killed_process_comes_free_in_time",
+        "the_lock_of_a_process_that_ends_without_a_release_comes_free_in_time",
+        "a_holder_that_was_stopped_too_long_knows_it_at_once",
+        "a_holder_that_was_stopped_too_long_does_not_revive_a_free_lock",
+    ] {
+        let output = run("with processes", &[case]);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let acquires = Vec::from_iter(stderr.lines().filter_map(|line| line.strip_prefix("child acquires: ")));
+        assert!(acquires.len() >= 2, "{output:?}");
+        // The first request is for another lock, with the same TTL.
+        assert_eq!(acquires[0], acquires[1].replace(" for ", "/connect for "), "{output:?}");
+    }
 }
 
 fn released_skips_stay_valid_in_version_8() {

@@ -115,6 +115,9 @@ impl Backend for Unordered {
         if let Some(clock) = &self.clock {
             println!("acquire at {:?}", clock.now());
         }
+        if lock_conformance::is_asked_by_a_case() {
+            eprintln!("child acquires: {} for {:?}", claim.name, claim.ttl);
+        }
         self.store.try_acquire(claim).await
     }
 

@@ -1,6 +1,6 @@
 //! The memory backend behind a simulated network, which provides the suite's fault hooks within this process.
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use lock_conformance::{Entry, Network, Service};
@@ -9,7 +9,7 @@ use lock_core::{
     MemoryBackend, Page, Release, Result, Scope, Watching, async_trait,
 };
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// Returns an in-memory service on tokio's clock, with every hook except child processes.
 #[allow(dead_code, reason = "some test programs only use a wrapped backend")]
@@ -89,6 +89,9 @@ pub(crate) struct Remote {
     restarts: watch::Receiver<u64>,
     reconnects: bool,
     connects_per_request: bool,
+    connect_time: Duration,
+    /// When the first connection is ready. The first request sets it.
+    connected_at: Arc<OnceLock<Instant>>,
 }
 
 /// The state of one client's network and connection.
@@ -129,6 +132,8 @@ impl Remote {
             restarts: restarts.subscribe(),
             reconnects: true,
             connects_per_request: false,
+            connect_time: Duration::ZERO,
+            connected_at: Arc::default(),
         }
     }
 
@@ -145,12 +150,22 @@ impl Remote {
         Self { connects_per_request: true, ..self }
     }
 
+    /// Returns the same client, except that it needs `connect_time` to open its first connection.
+    #[allow(dead_code, reason = "only one test program uses it")]
+    pub(crate) fn with_connect_time(self, connect_time: Duration) -> Self {
+        Self { connect_time, ..self }
+    }
+
     /// Sends a request to the store, and waits for the response.
     async fn send<T, F>(&self, request: impl FnOnce(MemoryBackend) -> F + Send + 'static) -> Result<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T>> + Send + 'static,
     {
+        let connected_at = *self.connected_at.get_or_init(|| Instant::now() + self.connect_time);
+        if Instant::now() < connected_at {
+            sleep_until(connected_at).await;
+        }
         if self.connects_per_request {
             self.wire.send_modify(|wire| wire.connection += 1);
         }

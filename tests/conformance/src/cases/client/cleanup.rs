@@ -94,7 +94,9 @@ async fn a_release_can_be_repeated(t: &Trial) {
 /// Field case A24: an expired guard is released after its client has acquired the same lock again. The new acquisition
 /// has a different owner, so the late release does not affect it.
 async fn a_late_release_leaves_the_next_task_of_the_client_alone(t: &Trial) {
-    let lock = t.lock();
+    let client = t.client();
+    t.connect(&client, t.ttl()).await;
+    let lock = t.lock_of(&client);
     let late = lock.clone().ttl(t.ttl()).auto_extend(false).acquires().await;
     t.wait_for(late.lost(), "the lease to expire").await;
     let next = lock.acquires().await;

@@ -81,7 +81,7 @@ fn block_for(time: Duration) {
 /// The holder is notified of the loss at its deadline. The notification must not come earlier, and the lease must not
 /// still count as held once another client is granted the lock.
 async fn a_lock_that_is_not_extended_is_lost_in_time(t: &Trial) {
-    let guard = t.lock().ttl(t.ttl()).auto_extend(false).acquires().await;
+    let guard = t.connected_lock(t.ttl()).await.auto_extend(false).acquires().await;
     let rival = t.lock();
     let deadline = guard.lease().deadline();
     let notification = tokio::spawn({

@@ -61,7 +61,7 @@ async fn a_ttl_out_of_bounds_is_refused(t: &Trial) {
 /// Field case A11: a service that counts milliseconds or seconds must accept every duration within the bounds.
 async fn an_odd_ttl_is_rounded_and_not_refused(t: &Trial) {
     let odd = t.ttl() + Duration::from_nanos(1_234_567);
-    let guard = t.lock().ttl(odd).auto_extend(false).acquires().await;
+    let guard = t.connected_lock(odd).await.auto_extend(false).acquires().await;
     let left = guard.remaining();
     let granted = guard.ttl();
     ensure!(!granted.is_zero() && left <= granted, "a TTL of {odd:?} was granted as {granted:?} with {left:?} left");

@@ -82,7 +82,7 @@ async fn a_machine_that_slept_for_too_long_is_a_loss_before_any_use(t: &Trial) {
 /// Field case A37: after a short suspend, the lease would expire before the next scheduled extension. The client must
 /// therefore extend it immediately.
 async fn a_machine_that_slept_for_a_moment_loses_nothing(t: &Trial) {
-    let guard = t.lock().ttl(t.double_ttl()).acquires().await;
+    let guard = t.connected_lock(t.double_ttl()).await.acquires().await;
     let rival = t.lock();
     t.clock().jump(guard.ttl() * 3 / 4);
     for _ in 0..6 {

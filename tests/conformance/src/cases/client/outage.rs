@@ -280,6 +280,7 @@ async fn a_slow_answer_shortens_the_lease(t: &Trial) {
 /// Field case A22: a grant that has expired when its response arrives is discarded, and leaves no state behind.
 async fn an_answer_slower_than_the_lease_is_no_grant(t: &Trial) {
     let (client, link) = t.client_over_link();
+    t.connect(&client, t.ttl()).await;
     let lock = t.lock_of(&client).ttl(t.ttl()).auto_extend(false);
     lock.acquires_and_releases().await;
     let delay = t.ttl() * 2;

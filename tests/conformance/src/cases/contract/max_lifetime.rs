@@ -154,6 +154,9 @@ async fn a_place_that_is_asked_for_again_lives_on(t: &Trial) {
     let mut first = t.contender().with_ttl(ttl).queueing();
     let mut second = t.contender().queueing();
     holder.acquires().await;
+    // Connect both waiters before the queue entry's TTL starts. These attempts do not join the queue.
+    first.sibling().with_ttl(ttl).is_refused().await;
+    second.sibling().is_refused().await;
     let mut renewed_at = t.clock().now();
     first.is_refused().await;
     second.is_refused().await;

@@ -48,6 +48,13 @@ async fn fill(t: &Trial, permits: usize) -> Vec<Permit> {
     held
 }
 
+/// Checks that a new client's short wait for a permit ends in `Timeout`.
+async fn ensure_wait_times_out(t: &Trial, permits: usize) {
+    let client = t.client();
+    t.connect(&client, t.long_ttl()).await;
+    semaphore_of(t, &client, permits).wait(t.ttl()).acquire().await.fails_with(ErrorKind::Timeout);
+}
+
 /// The state of a semaphore's gate, which is the lock that its waiters queue for.
 #[derive(Clone, Copy, PartialEq)]
 enum Gate {
@@ -77,7 +84,7 @@ async fn all_permits_are_granted_and_no_more(t: &Trial) {
     let held = fill(t, 5).await;
     let slots = Vec::from_iter(held.iter().map(Permit::slot));
     ensure!(slots == [0, 1, 2, 3, 4], "five permits have the slots {slots:?}");
-    semaphore(t, 5).wait(t.ttl()).acquire().await.fails_with(ErrorKind::Timeout);
+    ensure_wait_times_out(t, 5).await;
 }
 
 async fn a_waiter_gets_the_slot_that_is_released(t: &Trial) {
@@ -109,7 +116,7 @@ async fn a_new_caller_does_not_overtake_a_waiter(t: &Trial) {
     // Waiters queue for a lock called the gate. Holding the gate simulates a waiter that has not found the free slot
     // yet.
     let gate = t.client().lock(t.name_with("/gate")).ttl(t.long_ttl()).acquires().await;
-    semaphore(t, 2).wait(t.ttl()).acquire().await.fails_with(ErrorKind::Timeout);
+    ensure_wait_times_out(t, 2).await;
     gate.releases().await;
     semaphore(t, 2).acquire().await.succeeds().releases().await;
 }
