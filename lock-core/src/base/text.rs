@@ -15,7 +15,9 @@ pub fn is_invisible(c: char) -> bool {
         '\u{34f}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}' | '\u{180b}'..='\u{180f}' => true,
         '\u{2800}' | '\u{3164}' | '\u{fe00}'..='\u{fe0f}' | '\u{ffa0}' => true,
         // Private use and noncharacters. The last three planes also have the tags, and more variation selectors.
-        '\u{e000}'..='\u{f8ff}' | '\u{fdd0}'..='\u{fdef}' | '\u{fffe}' | '\u{ffff}' | '\u{e0000}'.. => true,
+        '\u{e000}'..='\u{f8ff}' | '\u{fdd0}'..='\u{fdef}' | '\u{e0000}'.. => true,
+        // Each plane ends with two more noncharacters.
+        _ if u32::from(c) % 0x1_0000 >= 0xfffe => true,
         _ => c.is_control() || c.is_whitespace(),
     }
 }
@@ -93,6 +95,14 @@ mod tests {
             };
             assert_eq!(is_invisible(c), expected, "{}", c.escape_unicode());
         }
+    }
+
+    #[test]
+    fn the_noncharacters_at_the_end_of_each_plane_are_invisible() {
+        for code in (0..=16).flat_map(|plane| [0xfffe, 0xffff].map(|offset| plane * 0x1_0000 + offset)) {
+            assert!(is_invisible(char::from_u32(code).unwrap()), "{code:x}");
+        }
+        assert!(!is_invisible('\u{fffd}'));
     }
 
     #[test]
