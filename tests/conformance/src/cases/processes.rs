@@ -24,13 +24,6 @@ cases! { "processes":
     waiters_of_several_processes_are_served_in_order needs Processes Fifo,
 }
 
-/// Spawns a process that uses the short TTL, and waits until it is connected.
-async fn process_with_short_ttl(t: &Trial) -> Process {
-    let mut process = t.process().with_ttl(t.ttl());
-    process.connects().await;
-    process
-}
-
 async fn a_lock_is_held_against_other_processes(t: &Trial) {
     let (mut first, mut second) = (t.process(), t.process());
     let token = first.acquires().await;
@@ -48,7 +41,7 @@ async fn a_lock_is_held_against_other_processes(t: &Trial) {
 async fn the_lock_of_a_killed_process_comes_free_in_time(t: &Trial) {
     let mut last = None;
     for _ in 0..3 {
-        let mut holder = process_with_short_ttl(t).await;
+        let mut holder = t.process().with_ttl(t.ttl()).connected().await;
         let token = holder.acquires().await;
         let died_at = holder.kill();
         last = Some(ensure_lock_expires(t, died_at, last.max(Some(token))).await);
@@ -56,7 +49,7 @@ async fn the_lock_of_a_killed_process_comes_free_in_time(t: &Trial) {
 }
 
 async fn the_lock_of_a_process_that_ends_without_a_release_comes_free_in_time(t: &Trial) {
-    let mut holder = process_with_short_ttl(t).await;
+    let mut holder = t.process().with_ttl(t.ttl()).connected().await;
     let token = holder.acquires().await;
     let died_at = holder.exit().await;
     ensure_lock_expires(t, died_at, Some(token)).await;
@@ -125,7 +118,7 @@ async fn a_process_killed_at_any_moment_of_an_acquire_blocks_nobody(t: &Trial) {
 
 /// Field cases A8 and A37: a resumed holder detects its loss before any request, and does not affect its successor.
 async fn a_holder_that_was_stopped_too_long_knows_it_at_once(t: &Trial) {
-    let mut holder = process_with_short_ttl(t).await;
+    let mut holder = t.process().with_ttl(t.ttl()).connected().await;
     let token = holder.acquires().await;
     holder.pause();
     let successor = t.lock().acquires().await;
@@ -137,7 +130,7 @@ async fn a_holder_that_was_stopped_too_long_knows_it_at_once(t: &Trial) {
 
 /// Field case A8: during the holder's pause, a successor has acquired and released the lock.
 async fn a_holder_that_was_stopped_too_long_does_not_revive_a_free_lock(t: &Trial) {
-    let mut holder = process_with_short_ttl(t).await;
+    let mut holder = t.process().with_ttl(t.ttl()).connected().await;
     holder.acquires().await;
     holder.pause();
     t.lock().acquires_and_releases().await;

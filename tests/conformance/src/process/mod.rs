@@ -88,11 +88,16 @@ impl Process {
         self
     }
 
-    /// Connects to the service, so that a later lease does not have to cover the time to connect.
+    /// Returns this process once it is [connected](crate::trial::connecting).
     #[track_caller]
-    pub(crate) fn connects(&mut self) -> impl Future<Output = ()> {
-        let command = Command::Connect { name: self.trial.connect_name(), ttl: self.ttl };
-        self.send("connect", command).expect(Location::caller(), Response::Done)
+    pub(crate) fn connected(mut self) -> impl Future<Output = Self> {
+        let at = Location::caller();
+        async move {
+            if let Some(name) = self.trial.connect_name() {
+                self.send("connect", Command::Connect { name, ttl: self.ttl }).expect(at, Response::Done).await;
+            }
+            self
+        }
     }
 
     /// Acquires the lock and keeps holding it.

@@ -222,7 +222,7 @@ impl<T: Debug> ResultChecks<T> for Result<T> {
     }
 }
 
-fn fail_unexpected<T: Debug>(at: CallSite, expected: &str, actual: &Result<T>) -> ! {
+pub(super) fn fail_unexpected<T: Debug>(at: CallSite, expected: &str, actual: &Result<T>) -> ! {
     match actual {
         Ok(value) => fail(at, Evidence::Answer, format!("expected {expected}, got {value:?}")),
         Err(error) => {

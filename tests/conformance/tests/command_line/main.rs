@@ -331,7 +331,7 @@ fn a_child_process_connects_before_its_short_lease() {
         "a_holder_that_was_stopped_too_long_knows_it_at_once",
         "a_holder_that_was_stopped_too_long_does_not_revive_a_free_lock",
     ] {
-        let output = run("with processes", &[case]);
+        let output = run("with processes", &[case, "--suite", "9"]);
         let stderr = String::from_utf8_lossy(&output.stderr);
         let acquires = Vec::from_iter(stderr.lines().filter_map(|line| line.strip_prefix("child acquires: ")));
         assert!(acquires.len() >= 2, "{output:?}");

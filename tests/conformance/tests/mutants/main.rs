@@ -38,10 +38,6 @@ fn main() -> ExitCode {
         Trial::test(format!("{name}::passes_every_case"), move || passes_every_case(name, *start))
     });
     let in_use = Trial::test("IsInUse::has_no_lock_of_others_touched", no_lock_of_others_is_touched);
-    let connecting = Trial::test("ConnectsSlowly::passes_the_cases_of_short_waits", || {
-        let has_short_wait = |case: &str| case.starts_with("client_waiting::") || case.starts_with("client_holding::");
-        passes_cases("ConnectsSlowly", with_flaw::<flaws::ConnectsSlowly>, has_short_wait)
-    });
     let overloaded = Trial::test("IsOverloaded::passes_the_cases_of_notified_readers", || {
         passes_cases("IsOverloaded", with_flaw::<flaws::IsOverloaded>, |case| case.contains("readers_are_notified"))
     });
@@ -60,7 +56,7 @@ fn main() -> ExitCode {
         assert!(matches!(mutant.outcome_in(identity), Outcome::Passed));
         fails_from_version_9_on(mutant, Suite::with_strict_mode)
     });
-    let trials = caught.chain(passing).chain(tolerated).chain([in_use, connecting, overloaded, pinned, strict]);
+    let trials = caught.chain(passing).chain(tolerated).chain([in_use, overloaded, pinned, strict]);
     let conclusion = libtest_mimic::run(&arguments, trials.collect());
     let table = table.lock().unwrap_or_else(PoisonError::into_inner);
     if !arguments.list {
@@ -77,7 +73,8 @@ fn main() -> ExitCode {
     conclusion.exit_code()
 }
 
-/// The mutant's own case must find a wrong result. The `unproved` cases also run, and may find one too.
+/// The mutant's own case must find a wrong result, also if connecting is slow. The `unproved` cases run too, and may
+/// find one.
 fn is_caught(mutant: &Mutant, unproved: &BTreeSet<String>) -> Result<Catch, Failed> {
     let outcomes = mutant.outcomes(unproved);
     let (_, named) = outcomes
@@ -91,6 +88,10 @@ fn is_caught(mutant: &Mutant, unproved: &BTreeSet<String>) -> Result<Catch, Fail
     };
     let proves =
         |outcome: &Outcome| matches!(outcome, Outcome::Failed(failure) if failure.evidence == Evidence::Answer);
+    let with_slow_connect = mutant.outcome_with_slow_connect();
+    if !proves(&with_slow_connect) {
+        return Err(format!("not caught if connecting is slow: {with_slow_connect:?}").into());
+    }
     let failed = outcomes.into_iter().filter(|(_, outcome)| proves(outcome)).map(|(case, _)| case).collect();
     Ok(Catch { evidence, failed })
 }

@@ -3,14 +3,18 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use lock_conformance::{Outcome, Service, Suite, cases};
+use lock_conformance::{Case, Outcome, Service, Suite, cases};
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Extension, FencingToken, Holder, LockName, Page, Release, Result, Watching,
     async_trait,
 };
 
 use crate::remote::{Remote, memory, remote};
+
+/// A time to connect that outlasts the suite's short leases and waits.
+pub(crate) const SLOW_CONNECT: Duration = Duration::from_secs(1);
 
 /// A defect of a backend. By default, each method forwards to `remote`, which is correct.
 ///
@@ -115,7 +119,8 @@ pub(crate) struct Mutant {
     pub(crate) flaw: &'static str,
     /// The case that must catch it.
     pub(crate) case: &'static str,
-    pub(crate) start: Start,
+    /// Starts its service, given the time that a backend instance needs to connect.
+    pub(crate) start: fn(Duration) -> Service,
 }
 
 /// Starts the service to which a backend's instances connect. Each case has its own.
@@ -131,7 +136,7 @@ impl Mutant {
         let suite = suite(self.flaw, {
             let has_flaw = Arc::clone(&has_flaw);
             let start = self.start;
-            move || if has_flaw.swap(false, Ordering::Relaxed) { start() } else { memory() }
+            move || if has_flaw.swap(false, Ordering::Relaxed) { start(Duration::ZERO) } else { memory() }
         });
         // The suite starts one service only to read its capabilities.
         suite.capabilities().expect("the service starts");
@@ -147,8 +152,21 @@ impl Mutant {
 
     /// Runs the mutant's own case with the flaw in every attempt.
     pub(crate) fn outcome_in(&self, configure: impl FnOnce(Suite) -> Suite) -> Outcome {
-        let case = cases().find(|case| case.name() == self.case).expect("the case exists");
-        configure(suite(self.flaw, self.start)).outcome(case)
+        configure(self.suite(Duration::ZERO)).outcome(self.own_case())
+    }
+
+    /// Runs the mutant's own case, with backend instances that are slow to connect.
+    pub(crate) fn outcome_with_slow_connect(&self) -> Outcome {
+        self.suite(SLOW_CONNECT).outcome(self.own_case())
+    }
+
+    fn suite(&self, connect_time: Duration) -> Suite {
+        let start = self.start;
+        suite(self.flaw, move || start(connect_time))
+    }
+
+    fn own_case(&self) -> &'static Case {
+        cases().find(|case| case.name() == self.case).expect("the case exists")
     }
 }
 
@@ -170,14 +188,19 @@ fn suite(backend: &str, start: impl Fn() -> Service + Send + Sync + 'static) -> 
 
 /// Returns an in-memory service whose backend has the flaw `F`.
 pub(crate) fn with_flaw<F: Flaw + Clone + Default>() -> Service {
+    with_flaw_and_connect_time::<F>(Duration::ZERO)
+}
+
+/// Like [`with_flaw`], and each backend instance needs `connect_time` to connect.
+pub(crate) fn with_flaw_and_connect_time<F: Flaw + Clone + Default>(connect_time: Duration) -> Service {
     let flaw = F::default();
     let prototype = flaw.clone();
-    flaw.configure_service(flawed(Arc::new(move || Box::new(prototype.new_instance()))))
+    flaw.configure_service(flawed(Arc::new(move || Box::new(prototype.new_instance())), connect_time))
 }
 
 /// This is not generic, so that the backend and its service are compiled once instead of for each flaw.
-fn flawed(open: Arc<dyn Fn() -> Box<dyn Flaw> + Send + Sync>) -> Service {
-    remote(move |remote| Flawed { flaw: open(), remote })
+fn flawed(open: Arc<dyn Fn() -> Box<dyn Flaw> + Send + Sync>, connect_time: Duration) -> Service {
+    remote(move |remote| Flawed { flaw: open(), remote: remote.with_connect_time(connect_time) })
 }
 
 /// Lists the flaws of a file, each with the case that must catch it.
@@ -187,7 +210,7 @@ macro_rules! mutants {
             $crate::mutant::Mutant {
                 flaw: stringify!($flaw),
                 case: $case,
-                start: $crate::mutant::with_flaw::<$flaw>,
+                start: $crate::mutant::with_flaw_and_connect_time::<$flaw>,
             }
         ),+];
     };

@@ -1,6 +1,6 @@
 //! The memory backend behind a simulated network, which provides the suite's fault hooks within this process.
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use lock_conformance::{Entry, Network, Service};
@@ -8,8 +8,8 @@ use lock_core::{
     Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, FencingToken, Holder, LockName,
     MemoryBackend, Page, Release, Result, Scope, Watching, async_trait,
 };
-use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::{OnceCell, oneshot, watch};
+use tokio::time::{Instant, sleep};
 
 /// Returns an in-memory service on tokio's clock, with every hook except child processes.
 #[allow(dead_code, reason = "some test programs only use a wrapped backend")]
@@ -90,8 +90,7 @@ pub(crate) struct Remote {
     reconnects: bool,
     connects_per_request: bool,
     connect_time: Duration,
-    /// When the first connection is ready. The first request sets it.
-    connected_at: Arc<OnceLock<Instant>>,
+    first_connection: Arc<OnceCell<()>>,
 }
 
 /// The state of one client's network and connection.
@@ -133,7 +132,7 @@ impl Remote {
             reconnects: true,
             connects_per_request: false,
             connect_time: Duration::ZERO,
-            connected_at: Arc::default(),
+            first_connection: Arc::default(),
         }
     }
 
@@ -151,7 +150,7 @@ impl Remote {
     }
 
     /// Returns the same client, except that it needs `connect_time` to open its first connection.
-    #[allow(dead_code, reason = "only one test program uses it")]
+    #[allow(dead_code, reason = "only the mutants use it")]
     pub(crate) fn with_connect_time(self, connect_time: Duration) -> Self {
         Self { connect_time, ..self }
     }
@@ -162,9 +161,8 @@ impl Remote {
         T: Send + 'static,
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        let connected_at = *self.connected_at.get_or_init(|| Instant::now() + self.connect_time);
-        if Instant::now() < connected_at {
-            sleep_until(connected_at).await;
+        if !self.connect_time.is_zero() {
+            self.first_connection.get_or_init(|| sleep(self.connect_time)).await;
         }
         if self.connects_per_request {
             self.wire.send_modify(|wire| wire.connection += 1);

@@ -81,8 +81,9 @@ fn block_for(time: Duration) {
 /// The holder is notified of the loss at its deadline. The notification must not come earlier, and the lease must not
 /// still count as held once another client is granted the lock.
 async fn a_lock_that_is_not_extended_is_lost_in_time(t: &Trial) {
-    let guard = t.connected_lock(t.ttl()).await.auto_extend(false).acquires().await;
-    let rival = t.lock();
+    let lock = t.connected_lock(t.ttl()).await.auto_extend(false);
+    let rival = t.connected_lock(t.long_ttl()).await;
+    let guard = lock.acquires().await;
     let deadline = guard.lease().deadline();
     let notification = tokio::spawn({
         let lost = guard.lost();
@@ -130,7 +131,7 @@ async fn a_holder_learns_that_its_lock_was_taken_away(t: &Trial) {
 
 /// Field case A10: one guard is extended in quick succession, then at intervals, and is finally left to expire.
 async fn extending_does_not_add_up(t: &Trial) {
-    let lock = t.lock().ttl(t.steady_ttl()).auto_extend(false);
+    let lock = t.connected_lock(t.steady_ttl()).await.auto_extend(false);
     let rival = t.lock();
     let guard = lock.acquires().await;
     let token = guard.token();

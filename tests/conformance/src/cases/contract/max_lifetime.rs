@@ -24,7 +24,7 @@ cases! { "3_ceiling":
 }
 
 async fn a_grant_ends_of_itself(t: &Trial) {
-    let mut first = t.contender().with_ttl(t.ttl());
+    let mut first = t.contender().with_ttl(t.ttl()).connected().await;
     first.acquires().await;
     first.waits_for_expiry().await;
     t.contender().acquires().await;
@@ -33,16 +33,17 @@ async fn a_grant_ends_of_itself(t: &Trial) {
 /// A service that counts whole seconds may round the TTL up, but the backend must then return the rounded TTL.
 async fn a_ttl_between_two_seconds_ends_in_time(t: &Trial) {
     let ttl = t.ttl() + Duration::from_millis(100);
-    let mut first = t.contender().with_ttl(ttl.min(t.capabilities().ttl_max));
+    let mut first = t.contender().with_ttl(ttl.min(t.capabilities().ttl_max)).connected().await;
+    let mut next = t.contender().connected().await;
     first.acquires().await;
     first.waits_for_expiry().await;
-    t.contender().acquires().await;
+    next.acquires().await;
 }
 
 /// The refused attempts of another client do not keep a grant from expiring.
 async fn a_grant_ends_of_itself_while_others_ask(t: &Trial) {
-    let mut first = t.contender().with_ttl(t.ttl());
-    let mut rival = t.contender().with_ttl(t.ttl());
+    let mut first = t.contender().with_ttl(t.ttl()).connected().await;
+    let mut rival = t.contender().with_ttl(t.ttl()).connected().await;
     first.acquires().await;
     let expiry = tokio::spawn(async move { first.waits_for_expiry().await });
     while !expiry.is_finished() {
@@ -54,7 +55,7 @@ async fn a_grant_ends_of_itself_while_others_ask(t: &Trial) {
 }
 
 async fn an_extended_grant_ends_of_itself(t: &Trial) {
-    let mut first = t.contender().with_ttl(t.ttl());
+    let mut first = t.contender().with_ttl(t.ttl()).connected().await;
     first.acquires().await;
     sleep(t.ttl() / 3).await;
     first.extends().await;
@@ -135,7 +136,7 @@ async fn an_ask_given_up_at_any_point_leaves_nothing_that_stays(t: &Trial) {
 /// Field case A40: the queue entry of a dead waiter expires, so that it does not block other clients.
 async fn a_place_in_the_queue_ends_of_itself(t: &Trial) {
     let mut holder = t.contender();
-    let mut dead = t.contender().with_ttl(t.ttl()).queueing();
+    let mut dead = t.contender().with_ttl(t.ttl()).queueing().connected().await;
     holder.acquires().await;
     dead.is_refused().await;
     // Keep extending the holder's grant, which could otherwise expire before the queue entry does.
@@ -151,12 +152,9 @@ async fn a_place_in_the_queue_ends_of_itself(t: &Trial) {
 async fn a_place_that_is_asked_for_again_lives_on(t: &Trial) {
     let ttl = t.steady_ttl();
     let mut holder = t.contender();
-    let mut first = t.contender().with_ttl(ttl).queueing();
-    let mut second = t.contender().queueing();
+    let mut first = t.contender().with_ttl(ttl).queueing().connected().await;
+    let mut second = t.contender().queueing().connected().await;
     holder.acquires().await;
-    // Connect both waiters before the queue entry's TTL starts. These attempts do not join the queue.
-    first.sibling().with_ttl(ttl).is_refused().await;
-    second.sibling().is_refused().await;
     let mut renewed_at = t.clock().now();
     first.is_refused().await;
     second.is_refused().await;

@@ -61,11 +61,12 @@ async fn a_refused_try_leaves_the_holder_as_it_was(t: &Trial) {
 /// A refused claim does not block a waiter if that claim is not allowed to queue.
 async fn a_refused_try_does_not_stand_before_a_waiter(t: &Trial) {
     let mut holder = t.contender();
-    let mut waiter = t.contender().queueing();
+    let mut waiter = t.contender().queueing().connected().await;
+    let mut later = t.contender().connected().await;
     holder.acquires().await;
     t.contender().is_refused().await;
     waiter.is_refused().await;
-    t.contender().is_refused().await;
+    later.is_refused().await;
     holder.releases().await;
     waiter.acquires().await;
 }

@@ -65,8 +65,8 @@ async fn a_late_release_leaves_the_successor_alone(t: &Trial) {
 /// The lease expires while responses are delayed. A non-atomic release would delete the next holder's grant.
 async fn a_slow_release_leaves_the_successor_alone(t: &Trial) {
     let (client, link) = t.contender_over_link();
-    let mut first = client.sibling().with_ttl(t.ttl());
-    let mut successor = t.contender();
+    let mut first = client.sibling().with_ttl(t.ttl()).connected().await;
+    let mut successor = t.contender().connected().await;
     first.acquires().await;
     link.set(Network::Slow(t.ttl() * 2));
     let backend = first.backend();
@@ -85,8 +85,8 @@ async fn a_slow_release_leaves_the_successor_alone(t: &Trial) {
 /// The lease expires while responses are delayed. A non-atomic extension would extend the next holder's grant.
 async fn a_slow_extension_leaves_the_successor_alone(t: &Trial) {
     let (client, link) = t.contender_over_link();
-    let mut first = client.sibling().with_ttl(t.ttl());
-    let mut successor = t.contender();
+    let mut first = client.sibling().with_ttl(t.ttl()).connected().await;
+    let mut successor = t.contender().connected().await;
     first.acquires().await;
     sleep(t.ttl() / 2).await;
     link.set(Network::Slow(t.ttl() * 2));

@@ -27,7 +27,8 @@ async fn a_refusal_does_not_wait_for_the_lock(t: &Trial) {
 /// A waiter is not granted a released lock unless it retries.
 async fn a_waiter_gets_nothing_without_asking_again(t: &Trial) {
     let mut holder = t.contender();
-    let mut waiter = t.contender().with_ttl(t.ttl()).queueing();
+    let mut waiter = t.contender().with_ttl(t.ttl()).queueing().connected().await;
+    t.connect_observer().await;
     holder.acquires().await;
     waiter.is_refused().await;
     holder.releases().await;
@@ -40,7 +41,7 @@ async fn a_waiter_gets_nothing_without_asking_again(t: &Trial) {
 /// Only the core schedules extensions, after each third of the TTL. A backend must not extend a grant by itself, even
 /// while the backend stays open.
 async fn an_idle_backend_extends_nothing(t: &Trial) {
-    let mut first = t.contender().with_ttl(t.ttl());
+    let mut first = t.contender().with_ttl(t.ttl()).connected().await;
     first.acquires().await;
     first.waits_for_expiry().await;
     let seen = t.holder().await;

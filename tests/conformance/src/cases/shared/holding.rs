@@ -5,7 +5,7 @@ use lock_core::internal::lock;
 use lock_core::{Attempt, FencingToken, Mode};
 use tokio::time::sleep;
 
-use crate::cases::contract::min_lifetime::ensure_held_until_expiry;
+use crate::cases::contract::min_lifetime::{connected_rival, ensure_held_until_expiry};
 use crate::cases::contract::resurrection::release_overtakes_a_request;
 use crate::suite::case::cases;
 use crate::suite::failure::ensure;
@@ -118,19 +118,20 @@ async fn a_late_release_leaves_the_next_holder_alone(t: &Trial) {
 }
 
 async fn a_short_ttl_does_not_shorten_other_readers(t: &Trial) {
-    let mut longer = t.contender().shared().with_ttl((t.ttl() * 3).min(t.capabilities().ttl_max));
-    let mut shorter = t.contender().shared().with_ttl(t.ttl());
+    let mut longer = t.contender().shared().with_ttl((t.ttl() * 3).min(t.capabilities().ttl_max)).connected().await;
+    let mut shorter = t.contender().shared().with_ttl(t.ttl()).connected().await;
     let mut brief = shorter.sibling().shared().with_ttl(t.ttl());
+    let rival = connected_rival(t).await;
     longer.acquires().await;
     shorter.acquires().await;
     shorter.extends().await;
     brief.acquires().await;
     brief.releases().await;
-    ensure_held_until_expiry(t, &longer).await;
+    ensure_held_until_expiry(t, &longer, rival).await;
 }
 
 async fn a_reader_expires_while_another_is_extended(t: &Trial) {
-    let mut idle = t.contender().shared().with_ttl(t.ttl());
+    let mut idle = t.contender().shared().with_ttl(t.ttl()).connected().await;
     let mut active = t.contender().shared();
     active.acquires().await;
     idle.acquires().await;

@@ -7,38 +7,20 @@ use std::time::Duration;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Extension, Holder, LockName, Notice, Release, Result, Watching, async_trait,
 };
-use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
-use crate::mutant::{Flaw, Start, with_flaw};
+use crate::mutant::{Flaw, SLOW_CONNECT, Start, with_flaw};
 use crate::remote::{self, Remote};
 
 /// The backends that must pass every case, with their names.
 pub(crate) const CONFORMING: &[(&str, Start)] = &[
     ("NoFlaw", remote::memory),
+    ("ConnectsSlowly", || remote::remote(|client| client.with_connect_time(SLOW_CONNECT))),
     ("WakesSpuriously", with_flaw::<WakesSpuriously>),
     ("NeverWakes", with_flaw::<NeverWakes>),
     ("HasHighLatency", with_flaw::<HasHighLatency>),
     ("ShowsNoLabelOrToken", with_flaw::<ShowsNoLabelOrToken>),
 ];
-
-/// The first request of an instance takes longer than a short wait, as with Sentinel on a busy machine.
-#[derive(Clone, Default)]
-pub(crate) struct ConnectsSlowly {
-    connected: Arc<OnceCell<()>>,
-}
-
-#[async_trait]
-impl Flaw for ConnectsSlowly {
-    fn new_instance(&self) -> Self {
-        Self::default()
-    }
-
-    async fn try_acquire(&self, remote: &Remote, claim: &Claim) -> Result<Attempt> {
-        self.connected.get_or_init(|| sleep(Duration::from_secs(1))).await;
-        remote.try_acquire(claim).await
-    }
-}
 
 /// An overloaded service. Like Redis, it forgets a waiter 6 s after its last request.
 #[derive(Clone, Default)]

@@ -17,7 +17,7 @@ mod tolerated;
 mod watching;
 mod watermarks;
 
-pub(crate) use conforming::{CONFORMING, ConnectsSlowly, IsInUse, IsOverloaded};
+pub(crate) use conforming::{CONFORMING, IsInUse, IsOverloaded};
 pub(crate) use tolerated::FAILS_AFTER_A_CANCELLATION;
 pub(crate) use watching::{EndsAfterASecond, NeverWaits};
 

@@ -8,7 +8,7 @@ use lock_core::{
 };
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::mutant::{Flaw, Mutant, SharedState, mutants, with_flaw};
+use crate::mutant::{Flaw, Mutant, SharedState, mutants, with_flaw_and_connect_time};
 use crate::remote::Remote;
 
 mutants! {
@@ -25,14 +25,14 @@ mutants! {
 pub(crate) const RECONNECTS_SLOWLY: Mutant = Mutant {
     flaw: "ReconnectsSlowly",
     case: "client_outage::an_outage_shorter_than_the_lease_loses_nothing",
-    start: with_flaw::<ReconnectsSlowly>,
+    start: with_flaw_and_connect_time::<ReconnectsSlowly>,
 };
 
 /// Only strict mode catches it.
 pub(crate) const FAILS_AFTER_A_CANCELLATION: Mutant = Mutant {
     flaw: "FailsAfterACancellation",
     case: "4_idempotence::an_ask_given_up_at_any_point_can_be_repeated",
-    start: with_flaw::<FailsAfterACancellation>,
+    start: with_flaw_and_connect_time::<FailsAfterACancellation>,
 };
 
 /// The version of each lock's record, which changes when a waiter joins its queue.
