@@ -11,7 +11,7 @@ use super::options::check_ttl;
 use super::{AcquireSpan, gone, with_takeover};
 use crate::backend::Purpose;
 use crate::clock::NEVER;
-use crate::keeper::{Keeper, Outcome, Ticket};
+use crate::keeper::{Keeper, Outcome, QueueTicket};
 use crate::lease::HoldOptions;
 use crate::lifecycle::{AcquireOptions, Lifecycle};
 use crate::{About, BootTime, Claim, Error, ErrorKind, Lock, LockGuard, LockName, Result, takeover};
@@ -171,7 +171,7 @@ impl Lock {
     pub(crate) fn reserve_with(
         &self,
         attempts: Attempts,
-        ticket: Option<Ticket>,
+        ticket: Option<QueueTicket>,
     ) -> impl Future<Output = Result<Option<LockGuard>>> + Send + use<> {
         let spawned = self.spawn_keeper(attempts, ticket);
         let context = Arc::clone(self.client.context());
@@ -203,7 +203,11 @@ impl Lock {
 
     /// Spawns the keeper task that acquires and holds the lock, and returns the receiver for the outcome. Returns
     /// `None`, and spawns nothing, if `attempts` is `UnlessHeldLocally` and this client holds a conflicting lock.
-    fn spawn_keeper(&self, attempts: Attempts, ticket: Option<Ticket>) -> Result<Option<oneshot::Receiver<Outcome>>> {
+    fn spawn_keeper(
+        &self,
+        attempts: Attempts,
+        ticket: Option<QueueTicket>,
+    ) -> Result<Option<oneshot::Receiver<Outcome>>> {
         let name = self.valid_name()?;
         let context = Arc::clone(self.client.context());
         context.check_may_acquire()?;

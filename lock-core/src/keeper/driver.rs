@@ -15,7 +15,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use super::admission::Slot;
 use super::context::{ClientContext, draining};
-use super::local_queue::{Position, Ticket};
+use super::local_queue::{Position, QueueTicket};
 use super::outcome::{HeldLease, Outcome, log_release, log_waiting, outcome_of, record};
 use super::registry::Registration;
 use super::service::{CallStatus, CallTimeout};
@@ -49,7 +49,7 @@ struct Driver {
     metrics: Metrics,
     timer: Timer,
     io: Io,
-    ticket: Ticket,
+    ticket: QueueTicket,
     registration: Registration,
 }
 
@@ -82,7 +82,12 @@ enum Start {
 }
 
 impl Keeper {
-    pub(crate) fn new(context: Arc<ClientContext>, lifecycle: Lifecycle, ticket: Ticket, metrics: Metrics) -> Self {
+    pub(crate) fn new(
+        context: Arc<ClientContext>,
+        lifecycle: Lifecycle,
+        ticket: QueueTicket,
+        metrics: Metrics,
+    ) -> Self {
         let registration = context.keepers.register(&ticket);
         let timer = Timer::new(&context.clock);
         let driver = Driver { context, metrics, timer, io: Io::default(), ticket, registration };

@@ -98,7 +98,7 @@ impl Waiters {
 }
 
 /// A claim's place in its queue. Dropping the ticket removes the claim from the queue.
-pub(crate) struct Ticket {
+pub(crate) struct QueueTicket {
     queues: Arc<LocalQueues>,
     pub(super) name: LockName,
     pub(super) number: u64,
@@ -122,7 +122,7 @@ impl LocalQueues {
     }
 
     /// Returns a ticket at the end of the queue.
-    pub(crate) fn join(self: &Arc<Self>, name: &LockName, mode: Mode) -> Ticket {
+    pub(crate) fn join(self: &Arc<Self>, name: &LockName, mode: Mode) -> QueueTicket {
         let mut names = lock(&self.by_name);
         // Assign the ticket's number while holding the mutex. Otherwise a waiter that joins later could have a lower
         // number, and get ahead of a waiter that is already at the front.
@@ -134,9 +134,9 @@ impl LocalQueues {
     }
 
     /// Returns a ticket for a claim that does not wait.
-    pub(crate) fn bypass(self: &Arc<Self>, name: &LockName, mode: Mode) -> Ticket {
+    pub(crate) fn bypass(self: &Arc<Self>, name: &LockName, mode: Mode) -> QueueTicket {
         let number = self.last_ticket.fetch_add(1, Ordering::Relaxed);
-        Ticket {
+        QueueTicket {
             queues: Arc::clone(self),
             name: name.clone(),
             number,
@@ -194,7 +194,7 @@ impl LocalQueues {
     }
 }
 
-impl Ticket {
+impl QueueTicket {
     /// Returns whether this ticket's claim may send requests.
     pub(crate) fn is_at_front(&self) -> bool {
         self.position().is_at_front
@@ -264,7 +264,7 @@ impl Ticket {
     }
 }
 
-impl Drop for Ticket {
+impl Drop for QueueTicket {
     fn drop(&mut self) {
         self.leave(None);
     }
@@ -279,7 +279,7 @@ mod tests {
         let queues = Arc::<LocalQueues>::default();
         let name = LockName::new("a").unwrap();
         let [first, second, third] = std::array::from_fn(|_| queues.join(&name, Mode::Exclusive));
-        assert_eq!([&first, &second, &third].map(Ticket::is_at_front), [true, false, false]);
+        assert_eq!([&first, &second, &third].map(QueueTicket::is_at_front), [true, false, false]);
         drop(second);
         assert!(!third.is_at_front());
         drop(first);

@@ -26,7 +26,7 @@ pub(crate) use self::driver::Keeper;
 #[cfg(feature = "test-util")]
 pub(crate) use self::exit::flush;
 pub(crate) use self::highest_tokens::HighestTokens;
-pub(crate) use self::local_queue::Ticket;
+pub(crate) use self::local_queue::QueueTicket;
 pub(crate) use self::observable::Observable;
 pub(crate) use self::outcome::Outcome;
 pub(crate) use self::watch::{Target, Watches};

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use hashbrown::HashMap;
 use tokio::sync::Notify;
 
-use super::local_queue::Ticket;
+use super::local_queue::QueueTicket;
 use crate::base::lock;
 use crate::lease::Signal;
 use crate::{BootTime, LockName};
@@ -55,7 +55,7 @@ pub(super) struct CleanupCount(Arc<Registry>);
 pub(super) struct HoldCount(Arc<Registry>);
 
 impl Registry {
-    pub(super) fn register(self: &Arc<Self>, ticket: &Ticket) -> Registration {
+    pub(super) fn register(self: &Arc<Self>, ticket: &QueueTicket) -> Registration {
         let keeper = RunningKeeper { name: ticket.name.clone(), signal: Arc::clone(&ticket.signal) };
         lock(&self.running).insert(ticket.number, keeper);
         if self.is_closing() {

@@ -5,7 +5,7 @@ use tokio::sync::oneshot;
 
 use super::{context, ms, name};
 use crate::keeper::outcome::HeldLease;
-use crate::keeper::{ClientContext, Ticket};
+use crate::keeper::{ClientContext, QueueTicket};
 use crate::lease::{End, Validity};
 use crate::{Claim, Error, ErrorKind, FencingToken, Lease, LossReason, MemoryBackend, Mode};
 
@@ -13,7 +13,7 @@ fn claim(mode: Mode) -> Claim {
     Claim { mode, token: Some(FencingToken::MAX), ..Claim::new(name(), ms(30_000)) }
 }
 
-fn holder(context: &ClientContext, mode: Mode) -> Ticket {
+fn holder(context: &ClientContext, mode: Mode) -> QueueTicket {
     let ClientContext { clock, process, queues, metrics, .. } = context;
     let mut ticket = queues.join(&name(), mode);
     let claim = claim(mode);
