@@ -9,7 +9,7 @@ pub use lock_core::{
     ExpiryClock, Fencing, FencingToken, Finding, Finished, Holder, Leader, Lease, LeaseSet, LeaseState, Level, Lock,
     LockClient, LockClientBuilder, LockGuard, LockName, LockSet, LockUrl, LossReason, Lost, MemoryBackend, Mode,
     MultiLock, Observer, Order, OwnerId, Password, PeriodicJob, Permit, Release, Restart, Result, Scope, Secret,
-    Semaphore, Tls, TtlChange, TtlPer, Watching,
+    Semaphore, Ticket, Tls, TtlChange, TtlPer, Watching,
 };
 #[cfg(feature = "test-util")]
 #[doc(inline)]

@@ -43,7 +43,7 @@
 //!
 //! [`Semaphore`], [`MultiLock`] and [`Election`] are built on these locks, and work on every backend.
 //! [`Lock::shared`] requests a lock as one of several readers, and [`Lock::every`] runs a periodic job on one of
-//! several hosts.
+//! several hosts. [`LockGuard::detach`] passes a held lock to another process.
 //!
 //! # Logs, traces and metrics
 //!
@@ -60,7 +60,7 @@
 //! - `test-util`: `TestLocks` (in-memory locks with fault injection, on tokio's pausable clock) and `Clock::tokio`. See
 //!   `docs/guide/testing-your-code.md` for examples.
 //! - `metrics`: metrics through the `metrics` crate. Install the recorder before you build a client.
-//! - `serde`: (de)serialization of [`BootTime`], [`FencingToken`] and [`LockName`], and serialization of
+//! - `serde`: (de)serialization of [`BootTime`], [`FencingToken`], [`LockName`] and [`Ticket`], and serialization of
 //!   [`Capabilities`] and [`Holder`].
 
 // The modules, from the top layer down. Each module imports only from the modules below it. A test in tests/book checks
@@ -72,6 +72,7 @@
 // - `migration` has the backend that holds each lock on two services, and the switch between them.
 // - `client` has what an application uses: the client, a lock, and the guard of a held lock.
 // - `keeper` has the background task that drives each claim's lifecycle, and the thread that runs these tasks.
+// - `ticket` has the protocol with which a lock is detached from its process, and resumed by another one.
 // - `takeover` has the protocol of the takeover delay, which a client runs around each grant and release.
 // - `lifecycle` decides when a claim is acquired, extended and released. It is a state machine without I/O.
 // - `lease` has the state that a holder and its keeper share.
@@ -101,6 +102,7 @@ mod takeover;
 mod telemetry;
 #[cfg(feature = "test-util")]
 mod test_locks;
+mod ticket;
 mod token;
 pub mod unstable;
 mod url;
@@ -125,5 +127,6 @@ pub use owner::OwnerId;
 pub use primitives::{Election, Leader, LeaseSet, LockSet, MultiLock, Observer, PeriodicJob, Permit, Semaphore};
 #[cfg(feature = "test-util")]
 pub use test_locks::{Op, TestLocks};
+pub use ticket::Ticket;
 pub use token::FencingToken;
 pub use url::{Address, Credentials, CredentialsProvider, Host, LockUrl, Password, Secret, Settings, Tls, read_files};

@@ -31,6 +31,11 @@ impl OwnerId {
         bytes.map(|bytes| Self(u128::from_le_bytes(bytes)))
     }
 
+    /// Returns a second ID that follows from this one, for a claim that belongs to this owner's claim.
+    pub(crate) const fn companion(self) -> Self {
+        Self(!self.0)
+    }
+
     /// Returns the ID as an integer.
     pub const fn as_u128(self) -> u128 {
         self.0

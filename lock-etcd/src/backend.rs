@@ -81,6 +81,7 @@ impl Backend for EtcdBackend {
         capabilities.can_force_release = true;
         capabilities.can_share = true;
         capabilities.has_watermarks = true;
+        capabilities.can_detach = true;
         capabilities
     }
 

@@ -63,6 +63,7 @@ impl Backend for PostgresBackend {
         capabilities.can_force_release = true;
         capabilities.can_share = true;
         capabilities.has_watermarks = true;
+        capabilities.can_detach = true;
         capabilities
     }
 

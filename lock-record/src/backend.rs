@@ -68,6 +68,7 @@ impl<S: Store> Backend for RecordBackend<S> {
         capabilities.can_force_release = true;
         capabilities.can_share = true;
         capabilities.has_watermarks = true;
+        capabilities.can_detach = true;
         capabilities
     }
 

@@ -80,6 +80,7 @@ impl Backend for RedisBackend {
         capabilities.can_force_release = true;
         capabilities.can_share = true;
         capabilities.has_watermarks = true;
+        capabilities.can_detach = true;
         // An invalid delay does not limit the TTL. Otherwise a request would fail with an error about its TTL, instead
         // of the error about the delay.
         if let Some(delay) = config.lock_delay.filter(|delay| LOCK_DELAYS.contains(delay)) {

@@ -94,6 +94,7 @@ impl<I: Instance> Backend for RedlockBackend<I> {
         capabilities.can_force_release = true;
         capabilities.can_share = self.servers.can_share();
         capabilities.has_watermarks = self.servers.instances.iter().all(|server| server.has_watermarks());
+        capabilities.can_detach = true;
         capabilities
     }
 

@@ -69,6 +69,9 @@ pub struct Capabilities {
     /// Whether the backend stores [watermarks](crate::contract#watermarks), which
     /// a [periodic job](crate::Lock::every) needs.
     pub has_watermarks: bool,
+    /// Whether a lock can be [detached](crate::LockGuard::detach): a grant outlives its client, and other clients can
+    /// extend and release it. See [Detached locks](crate::contract#detached-locks).
+    pub can_detach: bool,
     /// Whether an extension can block, for example to wait for a replica, while the service still handles releases. If
     /// so, the client sends a release without waiting for the claim's pending extension.
     pub extension_may_block: bool,
@@ -120,6 +123,7 @@ impl Capabilities {
             can_force_release: false,
             can_share: false,
             has_watermarks: false,
+            can_detach: false,
             extension_may_block: false,
             has_lock_delay: false,
             is_sharded: false,
@@ -167,7 +171,7 @@ impl serde::Serialize for Capabilities {
 
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let ttl_per = self.clone().normalized().ttl_per;
-        let mut fields = serializer.serialize_struct("Capabilities", 25)?;
+        let mut fields = serializer.serialize_struct("Capabilities", 26)?;
         fields.serialize_field("scope", self.scope.as_str())?;
         fields.serialize_field("assumption", self.assumption)?;
         fields.serialize_field("expiry_clock", self.expiry_clock.as_str())?;
@@ -186,6 +190,7 @@ impl serde::Serialize for Capabilities {
         fields.serialize_field("can_force_release", &self.can_force_release)?;
         fields.serialize_field("can_share", &self.can_share)?;
         fields.serialize_field("has_watermarks", &self.has_watermarks)?;
+        fields.serialize_field("can_detach", &self.can_detach)?;
         fields.serialize_field("has_lock_delay", &self.has_lock_delay)?;
         fields.serialize_field("default_ttl_limit_ms", &self.default_ttl_limit.map(millis))?;
         fields.serialize_field("has_best_effort_order", &self.has_best_effort_order)?;

@@ -175,6 +175,7 @@ impl Backend for MemoryBackend {
         capabilities.can_force_release = true;
         capabilities.can_share = true;
         capabilities.has_watermarks = true;
+        capabilities.can_detach = true;
         capabilities
     }
 

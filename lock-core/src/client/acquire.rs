@@ -175,6 +175,7 @@ impl Lock {
     ) -> impl Future<Output = Result<Option<LockGuard>>> + Send + use<> {
         let spawned = self.spawn_keeper(attempts, ticket);
         let context = Arc::clone(self.client.context());
+        let bearer = self.options.bearer.clone();
         async move {
             if spawned.as_ref().is_err_and(Error::is_retryable) {
                 // This error is returned without waiting. Yield now and then, so that a caller that retries in a loop
@@ -183,7 +184,7 @@ impl Lock {
             }
             let Some(receiver) = spawned? else { return Ok(None) };
             let Ok(outcome) = receiver.await else { return Err(gone()) };
-            Ok(outcome?.map(|lease| LockGuard::new(lease, context)))
+            Ok(outcome?.map(|lease| LockGuard::new(lease, context, bearer)))
         }
     }
 
@@ -219,9 +220,12 @@ impl Lock {
         let deadline = if let Attempts::Until(deadline) = attempts { Some(deadline) } else { None };
         context.check_backlog(&name, deadline, &self.metrics)?;
         let (outcome, receiver) = oneshot::channel();
+        let bearer = self.options.bearer.clone();
+        // A bearer must not queue behind the tasks that are waiting for its lock.
+        let queue = bearer.as_ref().map_or(&name, |bearer| &bearer.name);
         let ticket = match attempts {
-            Attempts::Until(_) => ticket.unwrap_or_else(|| context.queues.join(&name, mode)),
-            Attempts::One | Attempts::UnlessHeldLocally => context.queues.bypass(&name, mode),
+            Attempts::Until(_) => ticket.unwrap_or_else(|| context.queues.join(queue, mode)),
+            Attempts::One | Attempts::UnlessHeldLocally => context.queues.bypass(queue, mode),
         };
         let mut claim = Claim::of(context.new_owner(), About::of(context.process.id), name, self.options.ttl());
         claim.mode = mode;
@@ -244,7 +248,7 @@ impl Lock {
         let has_delay = context.settings.capabilities.takeover_delay.is_some();
         let hold = if has_delay { HoldOptions::default() } else { self.options.hold };
         let lifecycle = Lifecycle::new(claim, &context.settings.capabilities, options, hold);
-        let keeper = Keeper::new(context, lifecycle, ticket, self.metrics.clone());
+        let keeper = Keeper::new(context, lifecycle, ticket, self.metrics.clone(), bearer);
         self.client.inner.background.spawn(keeper.keep(outcome))?;
         Ok(Some(receiver))
     }

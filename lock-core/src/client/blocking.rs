@@ -6,6 +6,7 @@ use super::block_on;
 use crate::base::is_runtime_shutting_down;
 use crate::{
     Error, ErrorKind, FencingToken, Finding, Holder, Lease, Lock, LockClient, LockGuard, LockName, Release, Result,
+    Ticket,
 };
 
 /// Defines the blocking forms of async methods that return a `Result`.
@@ -53,6 +54,7 @@ impl Lock {
     blocking_forms! {
         try_acquire_blocking => try_acquire() -> Option<LockGuard>;
         try_acquire_for_blocking => try_acquire_for(wait: Duration) -> Option<LockGuard>;
+        resume_blocking => resume(ticket: &Ticket) -> LockGuard;
         inspect_blocking => inspect() -> Option<Holder>;
         holders_blocking => holders() -> Vec<Holder>;
         waiters_blocking => waiters() -> Vec<Holder>;
@@ -113,6 +115,16 @@ impl LockGuard {
     pub fn extend_blocking(&self, ttl: Duration) -> Result<()> {
         self.check_runtime()?;
         block_on(self.extend(ttl))?
+    }
+
+    /// Blocks until [`detach`](Self::detach) completes.
+    ///
+    /// # Errors
+    ///
+    /// As for [`detach`](Self::detach), and [`Unsupported`](ErrorKind::Unsupported) in async code.
+    pub fn detach_blocking(&self, ttl: Duration) -> Result<Ticket> {
+        self.check_runtime()?;
+        block_on(self.detach(ttl))?
     }
 
     /// Fails if the client runs on the application's runtime, and the current runtime is shutting down.

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use super::options::check_ttl;
 use crate::keeper::ClientContext;
 use crate::lease::{Command, End, HoldOptions, PendingLease};
+use crate::ticket::Bearer;
 use crate::{
     Error, ErrorKind, FencingToken, Lease, LeaseState, LockName, Lost, Mode, OwnerId, Release, Result, TtlChange,
 };
@@ -56,13 +57,15 @@ use crate::{
 pub struct LockGuard {
     lease: Arc<Lease>,
     pub(super) context: Arc<ClientContext>,
+    /// Set if the guard has resumed a detached lock.
+    pub(super) bearer: Option<Arc<Bearer>>,
     /// Set once a release was requested, or the lease was left to expire. `drop` then does nothing.
     is_settled: AtomicBool,
 }
 
 impl LockGuard {
-    pub(super) fn new(lease: PendingLease, context: Arc<ClientContext>) -> Self {
-        Self { lease: lease.into_lease(), context, is_settled: AtomicBool::new(false) }
+    pub(super) fn new(lease: PendingLease, context: Arc<ClientContext>, bearer: Option<Arc<Bearer>>) -> Self {
+        Self { lease: lease.into_lease(), context, bearer, is_settled: AtomicBool::new(false) }
     }
 
     /// Records that the application has the guard. Fails if the lease has ended since the grant.
@@ -199,13 +202,13 @@ impl LockGuard {
                 format!("lock {name:?}: cannot extend to {ttl:?}: the TTL was fixed at {fixed:?} on acquisition");
             return Err(Error::new(ErrorKind::Unsupported, message));
         }
-        self.request_extension(ttl).await
+        lease.request_extension(ttl).await
     }
 
     /// Checks that the service still has the grant, by an extension with the current TTL.
     pub(crate) async fn confirm(&self) -> Result<()> {
         self.check_not_lost()?;
-        self.request_extension(self.ttl().max(self.context.settings.capabilities.ttl_min)).await
+        self.lease.request_extension(self.ttl().max(self.context.settings.capabilities.ttl_min)).await
     }
 
     /// Applies `options` from now on, to a lock that was acquired with the default hold options.
@@ -224,18 +227,6 @@ impl LockGuard {
             let options = HoldOptions { auto_extend: false, ..HoldOptions::default() };
             let (sender, _) = oneshot::channel();
             self.lease.commands.send(Command::SetOptions { options, _done: sender });
-        }
-    }
-
-    async fn request_extension(&self, ttl: Duration) -> Result<()> {
-        let (reply, response) = oneshot::channel();
-        // If the keeper has ended, `send` drops `reply`, so the wait below fails immediately.
-        self.lease.commands.send(Command::Extend { ttl, reply });
-        tokio::select! {
-            biased;
-            result = response => result.unwrap_or_else(|_| Err(self.lease.ended_error())),
-            // A command that is still queued would not be dropped until the keeper has released the claim.
-            _ = self.lost() => Err(self.lease.ended_error()),
         }
     }
 

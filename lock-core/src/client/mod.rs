@@ -14,6 +14,7 @@ mod spans;
 mod spawn;
 mod takeover;
 mod task;
+mod tickets;
 mod watermarks;
 
 use std::fmt;
@@ -32,7 +33,7 @@ pub(crate) use self::blocking::blocking_forms;
 pub use self::builder::LockClientBuilder;
 pub use self::guard::LockGuard;
 pub use self::lock::Lock;
-pub(crate) use self::options::{LABEL_MAX, LockOptions};
+pub(crate) use self::options::{LABEL_MAX, LockOptions, check_ttl};
 pub(crate) use self::run::{run_under, run_without_span};
 pub(crate) use self::spans::AcquireSpan;
 pub use self::spawn::Finished;

@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use crate::base::excerpt;
 use crate::lease::HoldOptions;
+use crate::ticket::Bearer;
 use crate::{Capabilities, Error, ErrorKind, Mode, Result};
 
 /// The default TTL. It is long enough to survive a short outage of the service or the network, and short enough that a
@@ -29,6 +30,8 @@ pub(crate) struct LockOptions {
     pub(crate) label: Option<String>,
     /// The name of a periodic job, which selects the record of its last period.
     pub(crate) job: Option<Arc<str>>,
+    /// Set if a detached lock is resumed instead of acquired.
+    pub(crate) bearer: Option<Arc<Bearer>>,
     pub(crate) hold: HoldOptions,
 }
 

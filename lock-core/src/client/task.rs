@@ -4,11 +4,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 
 use super::gone;
 use crate::backend::{CallScope, Progress};
 use crate::keeper::ClientContext;
 use crate::{Backend, LockClient, Result};
+
+/// Runs `task` on the runtime of a client that has already run a task. It is cancelled if the returned future is
+/// dropped. Unlike [`LockClient::in_background`], this works after the client was dropped.
+pub(super) async fn on_client_runtime<T: Send + 'static>(
+    context: &ClientContext,
+    task: impl Future<Output = Result<T>> + Send + 'static,
+) -> Result<T> {
+    let Some(runtime) = context.runtime.get() else { return Err(gone()) };
+    let mut tasks = JoinSet::new();
+    tasks.spawn_on(task, runtime);
+    match tasks.join_next().await {
+        Some(Ok(result)) => result,
+        Some(Err(_)) | None => Err(gone()),
+    }
+}
 
 impl LockClient {
     /// Runs `task` on the client's runtime, which has timers even if the caller has none. The task is cancelled if the

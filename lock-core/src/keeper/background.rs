@@ -82,6 +82,7 @@ impl Background {
         let handle = match &*runtime {
             Runtime::Running(handle) => return Ok(handle.clone()),
             Runtime::External(handle) => {
+                self.context.runtime.get_or_init(|| handle.clone());
                 handle.spawn(self.supervisor());
                 handle.clone()
             }
@@ -116,6 +117,7 @@ impl Background {
                     return;
                 }
             };
+            context.runtime.get_or_init(|| runtime.handle().clone());
             runtime.spawn(context.inbox.open());
             let registration = exit::register(context, runtime.handle().clone());
             let _ = handle_sender.send(Ok(runtime.handle().clone()));

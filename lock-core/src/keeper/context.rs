@@ -1,5 +1,6 @@
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::admission::{AdmissionControl, Shards};
@@ -39,6 +40,8 @@ pub(crate) struct ClientContext {
     pub(crate) process: Process,
     /// Whether the keepers run on a runtime of the application.
     pub(crate) is_on_external_runtime: bool,
+    /// The runtime of the keepers, once the first task has started. A guard has no other access to it.
+    pub(crate) runtime: OnceLock<Handle>,
     unused_owners: Mutex<Vec<OwnerId>>,
     replies: Replies,
 }
@@ -77,6 +80,7 @@ impl ClientContext {
             clock,
             process: Process::current(),
             is_on_external_runtime: false,
+            runtime: OnceLock::new(),
             unused_owners: Mutex::default(),
             replies: Replies::default(),
         }
@@ -103,6 +107,7 @@ impl ClientContext {
             log: _,
             process: _,
             is_on_external_runtime: _,
+            runtime: _,
         } = self;
         [
             service.usage(),

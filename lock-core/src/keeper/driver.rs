@@ -14,9 +14,10 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::admission::Slot;
+use super::calls;
 use super::context::{ClientContext, draining};
 use super::local_queue::{Position, QueueTicket};
-use super::outcome::{HeldLease, Outcome, log_release, log_waiting, outcome_of, record};
+use super::outcome::{HeldLease, Outcome, log_release, log_waiting, outcome_of};
 use super::registry::Registration;
 use super::service::{CallStatus, CallTimeout};
 use super::timer::Timer;
@@ -27,8 +28,8 @@ use crate::clock::NEVER;
 use crate::lease::{End, LeaseStatus, PendingLease, Validity};
 use crate::lifecycle::{Action, Conditions, Event, ExtendRequest, Lifecycle};
 use crate::takeover::holder;
-use crate::takeover::mark::Mark;
 use crate::telemetry::{Metrics, Operation, log_event};
+use crate::ticket::Bearer;
 use crate::{BootTime, Claim, Clock, FencingToken, Lease, Watching};
 
 /// How many pending extensions of one claim may wait for longer than `op_timeout`. With the default TTL, a claim never
@@ -51,6 +52,8 @@ struct Driver {
     io: Io,
     ticket: QueueTicket,
     registration: Registration,
+    /// Set if the claim resumes a detached lock.
+    bearer: Option<Arc<Bearer>>,
 }
 
 /// The state that is discarded when the backend panics.
@@ -87,10 +90,11 @@ impl Keeper {
         lifecycle: Lifecycle,
         ticket: QueueTicket,
         metrics: Metrics,
+        bearer: Option<Arc<Bearer>>,
     ) -> Self {
-        let registration = context.keepers.register(&ticket);
+        let registration = context.keepers.register(&lifecycle.remote.claim.name, &ticket);
         let timer = Timer::new(&context.clock);
-        let driver = Driver { context, metrics, timer, io: Io::default(), ticket, registration };
+        let driver = Driver { context, metrics, timer, io: Io::default(), ticket, registration, bearer };
         Self { lifecycle, driver, is_in_backlog: false }
     }
 
@@ -103,7 +107,11 @@ impl Keeper {
             self.leave_backlog();
             let has_panicked = AssertUnwindSafe(self.run(Start::Fresh)).catch_unwind().await.is_err();
             if has_panicked {
-                self.driver.io = Io::default();
+                let lease = std::mem::take(&mut self.driver.io).held.map(|held| Arc::clone(&held.lease));
+                // The cleanup would release a grant that belongs to a ticket.
+                if self.driver.bearer.is_none() && lease.is_some_and(|lease| lease.is_detached()) {
+                    return;
+                }
                 self.run(Start::AfterPanic).await;
             }
         })
@@ -119,6 +127,7 @@ impl Keeper {
         let Self { lifecycle, driver, .. } = self;
         let context = Arc::clone(&driver.context);
         let metrics = driver.metrics.clone();
+        let bearer = driver.bearer.clone();
         let mut event = match start {
             Start::Fresh => Event::Wakeup,
             Start::AfterPanic => Event::Panicked(driver.ticket.lease().map(|lease| lease.deadline())),
@@ -144,8 +153,9 @@ impl Keeper {
                     release_permit = Some(context.release_limit.acquire().await);
                     timeout.restart(context.clock.now());
                 }
-                let mark = driver.io.held.as_ref().and_then(|held| holder::mark_at_release(&held.lease));
-                let request = send(&context, &metrics, *operation, lifecycle.remote.claim.clone(), mark);
+                let claim = lifecycle.remote.claim.clone();
+                let lease = driver.io.held.as_ref().map(|held| Arc::clone(&held.lease));
+                let request = calls::send(&context, &metrics, *operation, claim, lease, bearer.as_deref());
                 call.set(CallScope::of(&timeout.progress).run(request).fuse());
             }
             event = poll_fn(|cx| match call.poll_unpin(cx) {
@@ -176,34 +186,6 @@ impl Drop for Keeper {
     }
 }
 
-/// Performs an acquire or release call, and returns its response as an event. A release also writes the takeover
-/// `mark`, if there is one.
-async fn send(
-    context: &ClientContext,
-    metrics: &Metrics,
-    operation: Operation,
-    claim: Claim,
-    mark: Option<Mark>,
-) -> Event {
-    let backend = &*context.service.backend;
-    if let Operation::Release = operation {
-        let release = match mark {
-            Some(mark) => holder::release(backend, &claim, mark).boxed(),
-            None => backend.release(&claim),
-        };
-        return Event::ReleaseResponse(record(context, metrics, operation, release).await);
-    }
-    let response = record(context, metrics, operation, claim.try_acquire_on(backend)).await;
-    let response = response.map(|attempt| holder::limit_grant(attempt, &context.settings.capabilities));
-    // The token of a health check protects nothing, and need not come from the service.
-    if let Ok(attempt) = &response
-        && !claim.is_health_check()
-    {
-        context.highest_tokens.record_attempt(&claim.name, attempt);
-    }
-    Event::AcquireResponse(response)
-}
-
 impl Driver {
     /// Passes `event` to the lifecycle. Returns the time of the next wake-up, or `None` if the claim is done.
     fn deliver(
@@ -219,7 +201,7 @@ impl Driver {
         self.io.caller.take_if(|caller| caller.is_closed());
         // A drain fails the caller. The lifecycle sees that as a cancellation, and a lease is not affected.
         if let Some(caller) = self.io.caller.take_if(|_| context.keepers.is_draining()) {
-            context.reply(caller, Err(draining().in_context(format_args!("lock {:?}", self.ticket.name))));
+            context.reply(caller, Err(draining().in_context(format_args!("lock {:?}", lifecycle.remote.claim.name))));
         }
         if !matches!(event, Event::Hint) {
             self.io.check_permit = None;
@@ -291,7 +273,7 @@ impl Driver {
     }
 
     fn perform(&mut self, action: Action, claim: &mut Claim, now: BootTime) {
-        let Self { context, metrics, io, ticket, .. } = self;
+        let Self { context, metrics, io, ticket, bearer, .. } = self;
         match (action, &mut io.held) {
             (Action::SendAcquire, _) => {
                 // If this request is granted, the lock counts as held from this moment.
@@ -312,24 +294,18 @@ impl Driver {
                 }
             }
             (Action::CancelExtensions, _) => io.extensions = None,
-            (Action::Watch(what), _) => {
-                io.watch = Watches::default();
-                match what {
-                    Some(Watching::Grant) => io.watch.start_for_grant(context, claim.clone()),
-                    Some(what) => io.watch.start(context, Target::Claim(claim.clone(), what), Duration::ZERO, None),
-                    None => {}
-                }
-            }
+            (Action::Watch(None), _) => io.watch = Watches::default(),
+            (Action::Watch(Some(what)), _) => self.start_watch(what, claim.clone()),
             (Action::ReplaceClaim(unreleased), _) => {
                 claim.owner = context.new_owner();
                 io.old_claim = unreleased.map(|remote| {
-                    let ticket = context.queues.bypass(&claim.name, claim.mode);
-                    let mut keeper =
-                        Keeper::new(context.clone(), Lifecycle::replaced(*remote, now), ticket, metrics.clone());
+                    let ticket = context.queues.bypass(&ticket.name, claim.mode);
+                    let lifecycle = Lifecycle::replaced(*remote, now);
+                    let mut keeper = Keeper::new(context.clone(), lifecycle, ticket, metrics.clone(), bearer.clone());
                     tokio::spawn(async move { keeper.run(Start::Fresh).await })
                 });
             }
-            (Action::ReportOutage(outage), _) => context.queues.report_outage(&claim.name, outage),
+            (Action::ReportOutage(outage), _) => context.queues.report_outage(&ticket.name, outage),
             (Action::LeaveQueue(outage), _) => ticket.leave(outage),
             (Action::BeginCleanup, _) => self.registration.begin_cleanup(),
             (Action::Grant(validity), _) => self.grant(validity, claim),
@@ -371,13 +347,19 @@ impl Driver {
         let claim = Claim { ttl: request.ttl, is_last_retry: request.is_last_retry, ..claim.clone() };
         let extensions = self.io.extensions.get_or_insert_default();
         let min_timeout = if extensions.len() < MAX_LONG_EXTENSIONS { request.timeout } else { Duration::ZERO };
-        extensions.spawn(async move {
-            let extend = CallScope::with_min_timeout(min_timeout).run(context.service.backend.extend(&claim));
-            let call = context.service.call(request.timeout, extend);
-            let response = record(&context, &metrics, Operation::Extend, call).await;
-            let limit_ttl = |extension| holder::limit_extension(extension, &context.settings.capabilities);
-            Event::ExtendResponse(request, response.map(limit_ttl))
-        });
+        extensions.spawn(calls::extend(context, metrics, request, min_timeout, claim, self.bearer.clone()));
+    }
+
+    fn start_watch(&mut self, what: Watching, claim: Claim) {
+        let target = match &self.bearer {
+            Some(bearer) => Target::Bearer(Arc::clone(bearer), claim, what),
+            None => Target::Claim(claim, what),
+        };
+        self.io.watch = Watches::default();
+        match what {
+            Watching::Grant => self.io.watch.start_for_grant(&self.context, target),
+            Watching::Turn => self.io.watch.start(&self.context, target, Duration::ZERO, None),
+        }
     }
 
     /// Closes the takeover mark if the holder has released its lease, but `min_hold` delays the release request. The
@@ -397,7 +379,10 @@ impl Driver {
     }
 
     fn grant(&mut self, validity: Validity, claim: &Claim) {
-        let Self { context, metrics, io, ticket, .. } = self;
+        let Self { context, metrics, io, ticket, bearer, .. } = self;
+        // A resumed lease has the owner that the service stores for its lock.
+        let resumed = bearer.as_ref().map(|bearer| Claim { owner: bearer.ticket.owner, ..claim.clone() });
+        let claim = resumed.as_ref().unwrap_or(claim);
         let lease = Lease::new(claim, validity, &context.clock, &context.process, &ticket.signal, metrics.clone());
         let lease = Arc::new(lease);
         ticket.hold(Arc::clone(&lease));

@@ -4,6 +4,7 @@
 
 mod admission;
 mod background;
+mod calls;
 mod context;
 mod driver;
 mod exit;

@@ -55,8 +55,8 @@ pub(super) struct CleanupCount(Arc<Registry>);
 pub(super) struct HoldCount(Arc<Registry>);
 
 impl Registry {
-    pub(super) fn register(self: &Arc<Self>, ticket: &QueueTicket) -> Registration {
-        let keeper = RunningKeeper { name: ticket.name.clone(), signal: Arc::clone(&ticket.signal) };
+    pub(super) fn register(self: &Arc<Self>, name: &LockName, ticket: &QueueTicket) -> Registration {
+        let keeper = RunningKeeper { name: name.clone(), signal: Arc::clone(&ticket.signal) };
         lock(&self.running).insert(ticket.number, keeper);
         if self.is_closing() {
             // `close` may have woken the keepers before this one was registered, so wake this one now.

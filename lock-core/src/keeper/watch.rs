@@ -9,14 +9,17 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Poll::Ready};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
 
 use super::context::ClientContext;
+use crate::ticket::Bearer;
 use crate::{Backend, Claim, Holder, LockName, Watching};
 
 pub(crate) enum Target {
     Claim(Claim, Watching),
+    Bearer(Arc<Bearer>, Claim, Watching),
     Holder(LockName, Option<Holder>),
 }
 
@@ -24,14 +27,16 @@ impl Target {
     fn name(&self) -> &LockName {
         match self {
             Self::Claim(claim, _) => &claim.name,
+            Self::Bearer(bearer, ..) => &bearer.name,
             Self::Holder(name, _) => name,
         }
     }
 
-    async fn watch(&self, backend: &dyn Backend) {
+    fn watch<'a>(&'a self, backend: &'a dyn Backend) -> BoxFuture<'a, ()> {
         match self {
-            Self::Claim(claim, what) => backend.watch(claim, *what).await,
-            Self::Holder(name, seen) => backend.watch_holder(name, seen.as_ref()).await,
+            Self::Claim(claim, what) => backend.watch(claim, *what),
+            Self::Bearer(bearer, claim, what) => Box::pin(bearer.watch(backend, claim, *what)),
+            Self::Holder(name, seen) => backend.watch_holder(name, seen.as_ref()),
         }
     }
 }
@@ -50,13 +55,13 @@ impl<H> Default for Watches<H> {
 impl Watches<Option<OwnedSemaphorePermit>> {
     /// Starts a holder's watch, which is [paced](super::watch_pacer). When the watch returns, it yields a permit to
     /// check the grant as its hint.
-    pub(super) fn start_for_grant(&mut self, context: &Arc<ClientContext>, claim: Claim) {
+    pub(super) fn start_for_grant(&mut self, context: &Arc<ClientContext>, target: Target) {
         let context = Arc::clone(context);
         self.0.get_or_insert_default().spawn(async move {
             let ClientContext { pacer, service, .. } = &*context;
             loop {
                 pacer.wait_to_watch(service).await;
-                let watch = service.backend.watch(&claim, Watching::Grant);
+                let watch = target.watch(&*service.backend);
                 if service.backend.has_independent_watches() {
                     watch.await;
                     break;

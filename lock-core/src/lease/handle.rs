@@ -234,7 +234,7 @@ impl Lease {
         match progress.end {
             None => LeaseStatus::Active,
             Some(End::Released) if progress.was_received => LeaseStatus::Released,
-            Some(End::Released) => LeaseStatus::Unused,
+            Some(End::Released | End::Detached) => LeaseStatus::Unused,
             Some(End::Lost(_)) => LeaseStatus::Lost,
         }
     }
@@ -269,6 +269,18 @@ impl Lease {
         loss
     }
 
+    pub(crate) fn is_detached(&self) -> bool {
+        lock(&self.progress).end == Some(End::Detached)
+    }
+
+    /// Returns whether the application had the guard, and has chosen to end its hold on the lock.
+    pub(crate) fn was_given_up(&self) -> bool {
+        let progress = lock(&self.progress);
+        let is_chosen =
+            matches!(progress.end, Some(End::Released | End::Lost(LossReason::Closed | LossReason::MaxHold)));
+        progress.was_received && is_chosen
+    }
+
     pub(crate) fn was_gone_at_release(&self) -> bool {
         lock(&self.progress).was_gone
     }
@@ -292,6 +304,7 @@ impl Lease {
         let loss = self.known_loss();
         let why = match loss {
             Some(reason) => reason.to_string(),
+            None if self.is_detached() => "it was detached".to_owned(),
             None => "it was released".to_owned(),
         };
         let error = Error::lost(loss, format!("lock {:?} is no longer held: {why}", self.name));

@@ -7,7 +7,7 @@ pub(crate) enum LeaseStatus {
     Active,
     /// The holder has released the lease.
     Released,
-    /// The lease was dropped before the application received it, so `min_hold` does not apply.
+    /// The lease was detached, or dropped before the application received it, so `min_hold` does not apply.
     Unused,
     Lost,
 }

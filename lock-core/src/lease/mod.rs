@@ -1,6 +1,7 @@
 //! The lease: the state of one grant, which the holder and its keeper share.
 
 mod commands;
+mod extension;
 mod first_loss;
 mod handle;
 mod lifecycle_input;

@@ -39,7 +39,7 @@ pub enum LeaseState {
     AtRisk,
     /// The lease ended before its holder released it. This state is final.
     Lost,
-    /// The holder has released the lock, or the release is in progress.
+    /// The holder has released or detached the lock, or the release is in progress.
     Released,
 }
 
@@ -47,13 +47,15 @@ pub enum LeaseState {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
     Released,
+    /// The grant has passed to a ticket.
+    Detached,
     Lost(LossReason),
 }
 
 impl End {
     pub(super) fn loss(self) -> Option<LossReason> {
         match self {
-            Self::Released => None,
+            Self::Released | Self::Detached => None,
             Self::Lost(reason) => Some(reason),
         }
     }

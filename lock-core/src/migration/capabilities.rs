@@ -39,6 +39,7 @@ pub(super) fn weaker(old: &Capabilities, new: &Capabilities) -> Capabilities {
     both.has_lock_delay = old.has_lock_delay && new.has_lock_delay;
     both.max_name_bytes = old.max_name_bytes.min(new.max_name_bytes);
     both.has_partial_grants = true;
+    // `can_detach` stays false: a ticket has only one token, and a claim keeps those of both services in its place.
     both
 }
 

@@ -65,6 +65,8 @@ pub(crate) fn capabilities(delay: Duration, mut backend: Capabilities) -> Capabi
     backend.ttl_max = backend.ttl_max.min(delay);
     // Shared locks are not supported, since one mark cannot show that all readers have released the lock.
     backend.can_share = false;
+    // A ticket can outlast any delay, and its bearers do not write the mark.
+    backend.can_detach = false;
     backend.max_name_bytes = backend.max_name_bytes.saturating_sub(mark::PREFIX.len());
     backend
 }

@@ -10,6 +10,7 @@
 mod acquisition;
 mod connect;
 mod health;
+mod tickets;
 mod url;
 mod watermarks;
 
@@ -24,6 +25,7 @@ pub mod migration {
 pub use self::acquisition::{FirstAttempt, drop_as_lost, end_takeovers, on_takeover, wait_error, with_stop_margin};
 pub use self::connect::{check_with_retries, quick_preflight, resolved_options};
 pub use self::health::health_finding;
+pub use self::tickets::{Detached, bearer_lock, check_detach, detached, is_ticket_lock, limit_ttl, resume_for_step};
 pub use self::url::{set_hosts, show_role, without_client_options};
 pub use self::watermarks::{TakeoverStatus, check_watermarks, takeover_status};
 pub use crate::backend::{NAMESPACE_MARKER, split_namespace};

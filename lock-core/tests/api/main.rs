@@ -41,6 +41,7 @@ mod spawning_runtimes;
 mod stub;
 mod takeover;
 mod takeover_deadlines;
+mod tickets;
 mod url;
 mod waiting;
 mod watches;

@@ -2,7 +2,7 @@
 use lock_core::{Claim, Error, ErrorKind, Extension, Result};
 
 use super::extension_batch::{ExtensionBatches, Renewed};
-use super::{ClaimState, MAX_TRIES, grant_time};
+use super::{ClaimState, MAX_TRIES, grant_time, is_detached};
 use crate::lease::{Freshness, Leases};
 use crate::store::Store;
 
@@ -32,7 +32,9 @@ pub(crate) async fn extend(
             Renewed::No => continue,
         };
         if own.lease() == state.lease.id {
-            grant_time::update(store, claim, &own);
+            if !is_detached(claim) {
+                grant_time::update(store, claim, &own);
+            }
             return Ok(Extension::extended_at(state.lease.ttl, state.to_place(None)));
         }
     }

@@ -19,6 +19,11 @@ use crate::store::{Store, read_key, reads};
 /// The maximum number of tries in one call. A call starts over after a concurrent change.
 const MAX_TRIES: usize = 5;
 
+/// Returns whether the claim was rebuilt from a ticket. Any other claim with a token has a place.
+fn is_detached(claim: &Claim) -> bool {
+    claim.token.is_some() && claim.place.is_none()
+}
+
 /// The state of a claim that has a key. The core keeps it between calls, as a [`Place`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ClaimState {
@@ -59,18 +64,27 @@ impl ClaimState {
         Some((Self { lease: Lease { id, ttl }, created, in_doubt }, predecessor))
     }
 
-    /// Reads the state from the cluster, after a request of the claim got no response.
+    /// Reads the state from the cluster, after a request of the claim got no response, or for a detached lock.
     async fn recover(store: &Store, leases: &Leases, claim: &Claim) -> Result<Option<Self>> {
         let Some(own) = store.get_one(&store.keys.claim(claim)).await? else { return Ok(None) };
-        let Some(LiveLease { lease, .. }) = time_to_live(&store.cluster, own.lease()).await? else { return Ok(None) };
+        let sent_at = leases.pool.clock.now();
+        let Some(LiveLease { lease, remaining }) = time_to_live(&store.cluster, own.lease()).await? else {
+            return Ok(None);
+        };
+        // A member that has just lost the leadership can report a time beyond the TTL, which proves nothing.
+        if is_detached(claim) && remaining <= lease.ttl {
+            // Another client may have granted the lease. Without this, it would count as expired and be replaced.
+            leases.pool.record_validity(lease, sent_at + remaining);
+        }
         leases.pool.assign(lease, claim.owner);
         Ok(Some(Self { lease, created: own.create_revision(), in_doubt: true }))
     }
 
-    /// Moves the claim's key to a new lease with the requested TTL. The key and its token stay the same.
+    /// Moves the claim's key to a new lease. The key and its token stay the same. The new lease has the requested TTL,
+    /// or that of the old lease if it is longer, since a call must never shorten a grant.
     async fn replace_lease(self, store: &Store, leases: &Leases, claim: &Claim) -> Result<Option<Self>> {
         let key = store.keys.claim(claim);
-        let lease = leases.grant(claim.ttl).await?;
+        let lease = leases.grant(claim.ttl.max(self.lease.ttl)).await?;
         let put = PutOptions::new().with_lease(lease.id).with_ignore_value();
         let replace = Txn::new()
             // Two concurrent extensions must not undo each other.

@@ -95,7 +95,8 @@ async fn a_cancelled_extension_is_not_mistaken_for_a_panic() {
         metrics: context.metrics.for_lock(None),
         timer: Timer::new(&context.clock),
         io: Io::default(),
-        registration: context.keepers.register(&ticket),
+        registration: context.keepers.register(&name(), &ticket),
+        bearer: None,
         ticket,
         context,
     };

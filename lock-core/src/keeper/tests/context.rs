@@ -28,7 +28,7 @@ async fn replies_are_batched_only_for_many_claims_on_a_dedicated_thread() {
     for (is_external, claims, is_batched) in [(false, 32, false), (false, 33, true), (true, 33, false)] {
         let mut context = context(MemoryBackend::new());
         context.is_on_external_runtime = is_external;
-        let register = |_| context.keepers.register(&context.queues.bypass(&name(), Mode::Exclusive));
+        let register = |_| context.keepers.register(&name(), &context.queues.bypass(&name(), Mode::Exclusive));
         let _keepers = Vec::from_iter((0..claims).map(register));
         let (sender, receiver) = oneshot::channel();
         assert!(context.reply(sender, ()));
@@ -51,7 +51,7 @@ async fn a_dropped_client_leaves_no_task_behind() {
 async fn the_leak_check_sees_each_part_that_is_in_use() {
     let context = context(MemoryBackend::new());
     let tickets = Vec::from_iter((0..33).map(|_| context.queues.join(&name(), Mode::Exclusive)));
-    let _keepers = Vec::from_iter(tickets.iter().map(|ticket| context.keepers.register(ticket)));
+    let _keepers = Vec::from_iter(tickets.iter().map(|ticket| context.keepers.register(&name(), ticket)));
     let _takeover = context.takeovers.count();
     let _release = context.release_limit.acquire().await;
     context.reply(oneshot::channel().0, ());
