@@ -1,4 +1,4 @@
-//! The file backend passes the whole suite, except for the cases that need a FIFO queue.
+//! The file backend passes the whole suite, except for the cases that need a FIFO queue or tickets.
 #![allow(clippy::unwrap_used, reason = "a test that fails")]
 
 use std::fs::{self, File};
@@ -15,7 +15,7 @@ use lock_file::{FileBackend, FileConfig};
 // lock-matrix requires Linux, and this also runs on macOS.
 fn main() -> ExitCode {
     let is_missing = |need: &Need| match need {
-        Need::Fifo => true,
+        Need::Fifo | Need::Detach => true,
         // The portable code polls.
         Need::PushedLoss | Need::PushedWakeup => cfg!(any(target_os = "macos", fencelock_portable)),
         _ => false,

@@ -12,7 +12,7 @@ use zookeeper_client::{Client, Error};
 const SUBJECT: Subject<ZooKeeperBackend> = Subject {
     kind: Kind::ZooKeeper,
     open: |url| ZooKeeperConfig::from_url(&url.parse()?).map(ZooKeeperBackend::new),
-    lacks: &[Need::TtlChange],
+    lacks: &[Need::TtlChange, Need::Detach],
 };
 
 fn main() -> ExitCode {

@@ -9,6 +9,7 @@ mod processes;
 mod shared;
 pub(crate) mod store;
 mod stress;
+mod tickets;
 
 use crate::Case;
 
@@ -49,6 +50,7 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         shared::client::CASES,
         periodic::once_per_period::CASES,
         periodic::processes::CASES,
+        tickets::CASES,
         processes::CASES,
         stress::CASES,
     ];

@@ -52,6 +52,8 @@ pub enum Need {
     /// The store has a hook that opens a client whose requests the server rejects:
     /// [`StoreService::with_rejected_client`](crate::StoreService::with_rejected_client).
     RejectedClient,
+    /// The backend supports detached locks.
+    Detach,
 }
 
 /// What the backend, the service and the suite's configuration provide to cases.
@@ -92,6 +94,7 @@ impl Need {
                 | Self::Deletion
                 | Self::Durability
                 | Self::Revisions
+                | Self::Detach
         )
     }
 
@@ -119,6 +122,7 @@ impl Need {
             Self::Revisions => store.is_some_and(|store| store.properties().tokens == TokenSource::Revision),
             Self::StoreLink => store.is_some_and(|store| store.link.is_some()),
             Self::RejectedClient => store.is_some_and(|store| store.rejected.is_some()),
+            Self::Detach => capabilities.can_detach,
         }
     }
 }
@@ -147,6 +151,7 @@ impl fmt::Display for Need {
             Self::Revisions => "needs TokenSource::Revision",
             Self::StoreLink => "needs the hook StoreService::with_link",
             Self::RejectedClient => "needs the hook StoreService::with_rejected_client",
+            Self::Detach => "needs support for detached locks",
         })
     }
 }

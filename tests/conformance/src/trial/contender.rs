@@ -1,4 +1,5 @@
 //! A client that calls a backend directly and checks each response.
+mod bearer;
 mod calls;
 
 use std::fmt;

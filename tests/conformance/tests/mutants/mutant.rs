@@ -101,6 +101,10 @@ pub(crate) trait Flaw: Send + Sync + 'static {
     async fn list_watermarks(&self, remote: &Remote, after: Option<&LockName>) -> Result<Page<LockName>> {
         remote.list_watermarks(after).await
     }
+
+    async fn close(&self, remote: &Remote) {
+        remote.close().await;
+    }
 }
 
 /// State that the clones of a flaw share.
@@ -298,6 +302,10 @@ impl Backend for Flawed {
 
     async fn list_watermarks(&self, after: Option<&LockName>) -> Result<Page<LockName>> {
         self.flaw.list_watermarks(&self.remote, after).await
+    }
+
+    async fn close(&self) {
+        self.flaw.close(&self.remote).await;
     }
 }
 

@@ -27,6 +27,7 @@ const UNPROVED: &[&str] = &[
     "processes::transfers_between_accounts_finish_and_keep_the_total",
     "processes::twelve_processes_share_three_permits_while_holders_fail",
     "processes::waiters_of_several_processes_are_served_in_order",
+    "tickets::a_grant_outlives_its_killed_process",
 ];
 
 /// How a mutant was caught.

@@ -22,8 +22,7 @@ const VERSIONS: [&str; Suite::VERSION as usize] = [
     include_str!("6.txt"),
     include_str!("7.txt"),
     include_str!("8.txt"),
-    // Version 9 adds checks, but no cases.
-    "",
+    include_str!("9.txt"),
 ];
 
 const DELAYED_REQUEST: &str = "5_no_resurrection::an_ask_over_an_old_connection_does_not_land_after_the_release";

@@ -11,6 +11,7 @@ cases! { "4_idempotence":
     an_ask_given_up_at_any_point_can_be_repeated,
     an_ask_for_less_shortens_nothing needs TtlChange,
     an_extension_by_less_shortens_nothing needs TtlChange,
+    an_extension_by_another_client_shortens_nothing since 9 needs Detach,
     extensions_at_once_lose_nothing,
     a_second_release_does_nothing,
     asking_again_keeps_one_place_in_the_queue needs Fifo,
@@ -73,6 +74,16 @@ async fn an_extension_by_less_shortens_nothing(t: &Trial) {
     first = first.with_ttl(t.ttl());
     let remaining = first.extends().await;
     ensure!(remaining > granted / 2, "an extension shortened the grant of {first} from {granted:?} to {remaining:?}");
+    tokio::time::sleep(t.ttl() * 2).await;
+    t.contender().is_refused().await;
+}
+
+/// The same holds for a client that knows only the grant's owner and token, and not its TTL.
+async fn an_extension_by_another_client_shortens_nothing(t: &Trial) {
+    let mut first = t.contender();
+    let granted = first.acquires().await.ttl;
+    let remaining = first.bearer().with_ttl(t.ttl()).extends().await;
+    ensure!(remaining > granted / 2, "another client shortened the grant of {first} from {granted:?} to {remaining:?}");
     tokio::time::sleep(t.ttl() * 2).await;
     t.contender().is_refused().await;
 }

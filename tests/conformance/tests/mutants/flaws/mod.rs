@@ -12,6 +12,7 @@ mod retries;
 mod scheduling_policy;
 mod shared;
 mod shared_waiting;
+mod tickets;
 mod tokens;
 mod tolerated;
 mod watching;
@@ -45,6 +46,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Mutant> {
         shared::MUTANTS,
         shared_waiting::MUTANTS,
         watermarks::MUTANTS,
+        tickets::MUTANTS,
         intermittent::MUTANTS,
         tolerated::MUTANTS,
     ];
