@@ -155,6 +155,14 @@ impl Keeper {
                 }
                 let claim = lifecycle.remote.claim.clone();
                 let lease = driver.io.held.as_ref().map(|held| Arc::clone(&held.lease));
+                if let Some(bearer) = &bearer
+                    && is_first_release
+                    && bearer.releases_lock(lease.as_deref())
+                {
+                    // Retry the release for as long as the detached lock can last.
+                    let ttl = bearer.detached_ttl(&claim);
+                    lifecycle.remote.raise_expiry(context.clock.now(), &context.settings.capabilities, ttl);
+                }
                 let request = calls::send(&context, &metrics, *operation, claim, lease, bearer.as_deref());
                 call.set(CallScope::of(&timeout.progress).run(request).fuse());
             }

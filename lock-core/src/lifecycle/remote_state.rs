@@ -147,7 +147,8 @@ impl RemoteState {
         self.claim.unsure |= !error.had_no_effect();
     }
 
-    fn raise_expiry(&mut self, now: BootTime, capabilities: &Capabilities, ttl: Duration) {
+    /// Records that the service may keep a grant of this claim for `ttl` from `now`.
+    pub(crate) fn raise_expiry(&mut self, now: BootTime, capabilities: &Capabilities, ttl: Duration) {
         self.expires_by = self.expires_by.max(now + capabilities.longest_life(ttl.max(self.claim.ttl)));
     }
 }

@@ -3,6 +3,7 @@
 //! Its keeper runs an ordinary claim with the name of the detached lock, so that errors, events and metrics have that
 //! name. This module sends the claim's calls to the bearer lock instead, and adds those for the ticket's grants. The
 //! keeper sees the ticket's fencing token, and the token of the bearer lock is kept in the claim's place.
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{select, try_join3};
@@ -22,6 +23,8 @@ pub(crate) struct Bearer {
     pub(crate) name: LockName,
     /// Whether the lock stays detached even if the guard is released.
     pub(crate) keeps_lock: bool,
+    /// Set once no other bearer can be running, or can start.
+    is_last: AtomicBool,
 }
 
 impl Bearer {
@@ -29,7 +32,7 @@ impl Bearer {
         // A ticket from another service may have a TTL that this one rejects. It should fail as any foreign ticket does.
         let ttl = ticket.ttl.min(client.ttl_max).max(client.shortest_ttl());
         let name = Self::name_for(&marker_name(ticket.owner, ticket.token));
-        Self { ticket: Ticket { ttl, ..ticket.clone() }, name, keeps_lock: false }
+        Self { ticket: Ticket { ttl, ..ticket.clone() }, name, keeps_lock: false, is_last: AtomicBool::new(false) }
     }
 
     /// Returns the name of the bearer lock that belongs to a marker.
@@ -67,22 +70,25 @@ impl Bearer {
         }
     }
 
-    /// Releases the bearer lock. If the holder of `lease` has given up the detached lock, releases that one first.
+    /// Returns whether the end of `lease` releases the detached lock, and not only the bearer lock.
+    pub(crate) fn releases_lock(&self, lease: Option<&Lease>) -> bool {
+        !self.keeps_lock && lease.is_some_and(Lease::was_given_up)
+    }
+
     pub(crate) async fn release(&self, backend: &dyn Backend, claim: &Claim, lease: Option<&Lease>) -> Result<Release> {
         let mut own = self.own_claim(claim);
-        if self.keeps_lock || !lease.is_some_and(Lease::was_given_up) {
+        if !self.releases_lock(lease) {
             return backend.release(&own).await;
         }
         let release_all = async {
-            backend.release(&self.marker(claim)).await?;
-            report_progress();
-            // If this claim is still the bearer now that the marker is gone, it is the last bearer.
-            let mut released = Release::NotHeld;
-            if let Extension::Extended { place, .. } = backend.extend(&own).await? {
-                own.place = place;
+            if !self.is_last.load(Ordering::Relaxed) {
+                backend.release(&self.marker(claim)).await?;
                 report_progress();
-                released = backend.release(&self.lock(claim)).await?;
+                confirm(backend, &mut own).await?;
+                self.is_last.store(true, Ordering::Relaxed);
+                report_progress();
             }
+            let released = backend.release(&self.lock(claim)).await?;
             report_progress();
             backend.release(&own).await?;
             Ok(released)
@@ -121,9 +127,20 @@ impl Bearer {
     }
 
     /// Returns the ticket's TTL, unless the guard has been extended to a longer one.
-    fn detached_ttl(&self, claim: &Claim) -> Duration {
+    pub(crate) fn detached_ttl(&self, claim: &Claim) -> Duration {
         self.ticket.ttl.max(claim.ttl)
     }
+}
+
+/// Confirms that `own` holds the bearer lock. If its grant has expired during an outage, acquires the lock again.
+async fn confirm(backend: &dyn Backend, own: &mut Claim) -> Result<()> {
+    let single_attempt = Claim { may_queue: false, ..own.clone() };
+    let Attempt::Granted(grant) = backend.try_acquire(&single_attempt).await? else {
+        return Err(Error::new(ErrorKind::Unavailable, "another bearer is using the ticket"));
+    };
+    own.token = Some(grant.token);
+    own.place = grant.place.or(single_attempt.place);
+    Ok(())
 }
 
 /// Stores the token and the place of the bearer lock in one place.

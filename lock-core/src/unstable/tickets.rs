@@ -26,7 +26,8 @@ pub fn limit_ttl(lock: Lock, limit: Duration) -> Lock {
 ///
 /// As for [`Lock::resume`].
 pub async fn resume_for_step(lock: &Lock, ticket: &Ticket) -> Result<LockGuard> {
-    let bearer = Bearer { keeps_lock: true, ..Bearer::new(ticket, lock.client.capabilities()) };
+    let mut bearer = Bearer::new(ticket, lock.client.capabilities());
+    bearer.keeps_lock = true;
     lock.clone().resume_as(bearer).await
 }
 

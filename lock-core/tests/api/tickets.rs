@@ -133,6 +133,21 @@ async fn closing_the_client_of_a_resumed_guard_releases_the_lock() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_release_is_retried_and_reported_during_an_outage_that_outlasts_the_lease() {
+    let locks = TestLocks::new();
+    let (lock, ticket) = detached(&locks).await;
+    let client = locks.client();
+    let guard = client.lock("a").resume(&ticket).await.unwrap();
+    locks.hang(Op::Release);
+    assert_eq!(guard.finish().await.unwrap_err().kind(), ErrorKind::Unavailable);
+    sleep(TTL * 3).await;
+    assert_eq!(client.drain(SECOND).await, [LockName::new("a").unwrap()]);
+    locks.heal();
+    assert_eq!(client.drain(TTL).await, []);
+    assert!(!is_held(&lock).await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_guard_can_be_detached_during_a_drain_and_after_its_client_is_dropped() {
     let locks = TestLocks::new();
     let client = locks.client();
