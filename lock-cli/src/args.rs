@@ -13,6 +13,7 @@ use crate::commands::list::ListArgs;
 use crate::commands::release::ReleaseArgs;
 use crate::commands::reset::ResetArgs;
 use crate::commands::schema::SchemaArgs;
+use crate::commands::tickets::AcquireArgs;
 use crate::commands::token_offset::TokenOffsetArgs;
 use crate::exit::STATUSES;
 use crate::migrate::args::MigrateArgs;
@@ -82,6 +83,7 @@ Print the version                     lockctl -V, or lockctl --version";
 #[derive(Debug, Subcommand)]
 pub(crate) enum Task {
     Run(Box<RunArgs>),
+    Acquire(AcquireArgs),
     Inspect(InspectArgs),
     List(ListArgs),
     Release(ReleaseArgs),
@@ -155,8 +157,8 @@ mod tests {
         lockctl.build();
         for command in std::iter::once(&lockctl).chain(lockctl.get_subcommands()) {
             let help = command.clone().render_help().to_string();
-            // The options of `run` alone have 20 lines, and its examples follow them.
-            assert!(help.lines().count() <= if command.get_name() == "run" { 28 } else { 24 }, "{help}");
+            // The options of `run` alone have 21 lines, and its examples follow them.
+            assert!(help.lines().count() <= if command.get_name() == "run" { 29 } else { 24 }, "{help}");
             assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
         }
     }
@@ -239,6 +241,9 @@ mod tests {
             "lockctl run a --once-per 1h --permits 2 true",
             "lockctl run a --once-per 1h --also b true",
             "lockctl run a --record-on-success true",
+            "lockctl acquire a",
+            "lockctl acquire a --for 1m -n -w 1",
+            "lockctl release a --force --wait 1",
         ] {
             assert!(parse(line).is_err(), "{line}");
         }

@@ -14,7 +14,7 @@ The exit status of the command, or one of the following:
     1  doctor: locks work, but a check produced a warning
    64  invalid command line or lock name, or unsupported operation
    69  the service is unavailable
-   70  the lock was lost, or may have been lost, while the command ran
+   70  the lock may have been lost while the command ran, or a ticket is not valid
    71  operating system error
    75  another client holds the lock (with -n, or after the wait timed out)
    76  unexpected response from the service, or a fencing token went backwards
@@ -37,7 +37,8 @@ impl Status {
     pub(crate) const USAGE: Self = Self(64);
     /// The service could not be reached.
     pub(crate) const UNAVAILABLE: Self = Self(69);
-    /// While the command ran, the lock was lost, or it was no longer certain that it was held.
+    /// While the command ran, the lock was lost, or it was no longer certain that it was held. Or a ticket
+    /// is not valid.
     pub(crate) const LOST: Self = Self(70);
     /// A system call failed.
     pub(crate) const SYSTEM: Self = Self(71);

@@ -17,6 +17,7 @@ use crate::commands::manual::{completions, help, man};
 use crate::commands::release::release;
 use crate::commands::reset::reset;
 use crate::commands::schema::schema;
+use crate::commands::tickets::acquire;
 use crate::commands::token_offset::token_offset;
 use crate::exit::{Failure, Status, log_message};
 use crate::migrate::migrate;
@@ -88,6 +89,7 @@ fn perform(
         Task::Run(args) => {
             runtime.block_on(async { run(&args, schemes, watchdog.unwrap_or_else(Watchdog::new)).await })
         }
+        Task::Acquire(args) => runtime.block_on(acquire(&args, schemes)),
         Task::Inspect(args) => runtime.block_on(inspect(args, schemes)),
         Task::List(args) => runtime.block_on(list(&args, schemes)),
         Task::Release(args) => runtime.block_on(release(args, schemes)),

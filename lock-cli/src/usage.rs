@@ -12,7 +12,7 @@ const SYNONYMS: [(&[&str], &str); 5] = [
     (&["status", "show", "info", "get", "describe"], "inspect"),
     (&["ls", "ps"], "list"),
     (&["unlock", "force-unlock", "force-release"], "release"),
-    (&["lock", "acquire", "exec"], "run"),
+    (&["lock", "exec"], "run"),
     (&["check", "health"], "doctor"),
 ];
 

@@ -15,6 +15,7 @@ mod request_path;
 mod support;
 mod swap;
 mod takeover;
+mod tickets;
 mod transient_errors;
 
 use std::env;
@@ -54,5 +55,6 @@ fn main() -> ExitCode {
     request_path::register(&mut tests);
     swap::register(&mut tests);
     takeover::register(&mut tests);
+    tickets::register(&mut tests);
     tests.run()
 }

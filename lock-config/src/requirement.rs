@@ -18,6 +18,8 @@ pub(crate) enum Requirement {
     FencingAcrossRestart,
     Order(Order),
     Mode(Mode),
+    /// Locks can be detached, and resumed with a ticket.
+    Detached,
     Exclusion(Exclusion),
 }
 
@@ -62,7 +64,7 @@ impl Requirement {
         let scopes = Scope::ALL.iter().copied().map(Self::Scope);
         let fencing = Fencing::ALL.iter().copied().map(Self::Fencing).chain([Self::FencingAcrossRestart]);
         let orders = Order::ALL.iter().copied().map(Self::Order);
-        let modes = [Mode::Exclusive, Mode::Shared].map(Self::Mode);
+        let modes = [Mode::Exclusive, Mode::Shared].map(Self::Mode).into_iter().chain([Self::Detached]);
         let exclusion = [Exclusion::BestEffort].into_iter().chain(Exclusion::FAULTS).map(Self::Exclusion);
         scopes.chain(fencing).chain(orders).chain(modes).chain(exclusion)
     }
@@ -75,6 +77,7 @@ impl Requirement {
             Self::FencingAcrossRestart => backend.restart >= Restart::Tokens,
             Self::Order(needed) => needed == Order::None || needed == backend.order,
             Self::Mode(needed) => needed == Mode::Exclusive || backend.can_share,
+            Self::Detached => backend.can_detach,
             Self::Exclusion(needed) => needed.is_met_by(backend),
         }
     }
@@ -122,6 +125,8 @@ impl Requirement {
             Self::Order(_) => provides(Self::Order(backend.order), backend.order.meaning()),
             Self::Mode(_) if backend.takeover_delay().is_some() => "takeover_delay excludes shared locks".to_owned(),
             Self::Mode(_) => provides(Self::Mode(Mode::Exclusive), "A lock has one holder at a time"),
+            Self::Detached if backend.takeover_delay().is_some() => "takeover_delay excludes tickets".to_owned(),
+            Self::Detached => format!("{scheme} does not support tickets"),
             Self::Exclusion(Exclusion::BestEffort | Exclusion::Restart) => two_holders("a restart"),
             Self::Exclusion(Exclusion::Failover) => two_holders("a failover"),
             Self::Exclusion(Exclusion::ClockJump) if backend.has_watermarks => {
@@ -201,6 +206,7 @@ impl fmt::Display for Requirement {
             Self::FencingAcrossRestart => f.write_str("fencing:restart"),
             Self::Order(order) => write!(f, "order:{order}"),
             Self::Mode(mode) => write!(f, "mode:{mode}"),
+            Self::Detached => f.write_str("mode:detached"),
             Self::Exclusion(fault) => write!(f, "exclusion:{}", fault.as_str()),
         }
     }

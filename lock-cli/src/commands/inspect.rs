@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use humantime::{format_duration, format_rfc3339_seconds};
 use lock_config::Schemes;
 use lock_core::internal::quoted;
-use lock_core::unstable::{TakeoverStatus, takeover_status};
+use lock_core::unstable::{Detached, TakeoverStatus, detached, takeover_status};
 use lock_core::{Error, ErrorKind, Holder, Leader, Lock, LockClient, Order};
 use serde_json::json;
 
@@ -17,13 +17,14 @@ use crate::{holder, job, semaphore};
 
 /// Show the holder of a lock
 ///
-/// A shared lock has a line for each reader. Further lines show the waiters if the backend has a queue, the held
-/// permits if NAME is a semaphore, the takeover delay of the last holder that had one, and the last period that ran
-/// with `lockctl run --once-per`. If the backend cannot show all waiting clients, lockctl says so. When several tasks
-/// of one client are waiting, the queue might list only the first.
+/// A shared lock has a line for each reader. Further lines show whether the lock is detached, the waiters if the
+/// backend has a queue, the held permits if NAME is a semaphore, the takeover delay of the last holder that had one,
+/// and the last period that ran with `lockctl run --once-per`. If the backend cannot show all waiting clients, lockctl
+/// says so. When several tasks of one client are waiting, the queue might list only the first.
 ///
 /// The JSON describes the holder, or the reader with the lowest fencing token. The field "holders" lists all holders.
-/// The field "waiters" lists the queue, or is null if the queue is unknown.
+/// The field "waiters" lists the queue, or is null if the queue is unknown. If the lock is detached, the field
+/// "detached" is an object whose field "bearer" is the client that uses the ticket, or null.
 #[derive(clap::Args, Debug)]
 pub(crate) struct InspectArgs {
     /// Lock name
@@ -99,12 +100,21 @@ pub(crate) async fn inspect(args: InspectArgs, schemes: &Schemes) -> Result<Stat
 
 /// Prints the lock as JSON, and returns whether it is held.
 async fn show_json(lock: &Lock) -> Result<bool, Failure> {
-    let mut json = holder::lock_to_json(&lock.holders().await?);
+    let holders = lock.holders().await?;
+    let mut json = holder::lock_to_json(&holders);
     if !json.is_null() {
         json["waiters"] = json!(optional("waiters", lock.waiters().await));
     }
+    if let Some(Detached { bearer }) = read_ticket(lock, &holders).await {
+        json["detached"] = json!({ "bearer": bearer });
+    }
     print_json(&json)?;
     Ok(!json.is_null())
+}
+
+/// Returns the state of the lock's ticket, if the lock is detached.
+async fn read_ticket(lock: &Lock, holders: &[Holder]) -> Option<Detached> {
+    optional("ticket", detached(lock, holders.first()?).await)?
 }
 
 /// Shows the lock, the semaphore and the periodic job of this name. Returns whether a holder or a period exists.
@@ -112,7 +122,8 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
     let holders = lock.holders().await?;
     // Print the holders now, since the other requests may be slow.
     print(&describe_holders(&holders))?;
-    let (waiters, permits, period, takeover) = tokio::join!(
+    let (ticket, waiters, permits, period, takeover) = tokio::join!(
+        read_ticket(lock, &holders),
         lock.waiters(),
         semaphore::permits(service, locks, &args.name),
         lock.last_period(),
@@ -123,6 +134,9 @@ async fn show_all(locks: &LockClient, lock: &Lock, service: &Service, args: &Ins
     if !has_holders {
         service.report_missing_path();
         print(&format!("{}\n", describe(&args.name, None)))?;
+    }
+    if let Some(ticket) = ticket {
+        print(&describe_ticket(&args.name, &ticket))?;
     }
     print(&describe_waiters(waiters.as_deref().unwrap_or_default()))?;
     if !permits.is_empty() {
@@ -202,6 +216,13 @@ fn describe_waiters(waiters: &[Holder]) -> String {
         text += &format!("  {}\n", holder::describe(waiter));
     }
     text
+}
+
+fn describe_ticket(name: &str, ticket: &Detached) -> String {
+    match &ticket.bearer {
+        Some(bearer) => format!("{} is detached; its ticket is in use by {}\n", quoted(name), holder::describe(bearer)),
+        None => format!("{} is detached; no step is using its ticket\n", quoted(name)),
+    }
 }
 
 fn describe_takeover(name: &str, status: &TakeoverStatus, is_held: bool) -> String {

@@ -3,6 +3,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use humantime::format_duration;
 use lock_config::Schemes;
 use lock_core::internal::printable;
+use lock_core::unstable::is_ticket_lock;
 use lock_core::{Holder, LockClient, Mode};
 use serde_json::Value;
 use unicode_width::UnicodeWidthStr;
@@ -62,9 +63,11 @@ pub(crate) async fn list(args: &ListArgs, schemes: &Schemes) -> Result<Status, F
     Ok(Status::DONE)
 }
 
-/// Returns the holders of each held lock.
+/// Returns the holders of each held lock. The locks that keep track of tickets are listed only for a prefix.
 async fn holders_by_lock(locks: &LockClient, prefix: &str) -> lock_core::Result<Vec<Vec<Holder>>> {
-    let holders = stream::iter(locks.list(prefix).await?).map(async |first| match first.mode {
+    let mut listed = locks.list(prefix).await?;
+    listed.retain(|holder| !prefix.is_empty() || !is_ticket_lock(&holder.name));
+    let holders = stream::iter(listed).map(async |first| match first.mode {
         Mode::Shared => locks.lock(first.name.as_str()).holders().await,
         _ => Ok(vec![first]),
     });

@@ -10,4 +10,5 @@ pub(crate) mod manual;
 pub(crate) mod release;
 pub(crate) mod reset;
 pub(crate) mod schema;
+pub(crate) mod tickets;
 pub(crate) mod token_offset;

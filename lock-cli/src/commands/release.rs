@@ -2,12 +2,13 @@
 use std::time::Duration;
 
 use lock_config::Schemes;
-use lock_core::internal::quoted;
+use lock_core::internal::{parse_duration, quoted};
 use lock_core::unstable::takeover_status;
-use lock_core::{FencingToken, Holder, Lock, LockClient, Mode, Notice, Release};
+use lock_core::{FencingToken, Holder, Lock, LockClient, Mode, Notice, Release, Ticket};
 use serde_json::json;
 use tokio::time::timeout;
 
+use crate::commands::tickets;
 use crate::exit::{Failure, Status, warn};
 use crate::holder::{describe_with_token, in_short};
 use crate::namespaces::{Search, Sought};
@@ -18,14 +19,16 @@ use crate::service::{Service, ServiceArgs};
 /// The timeout for reading the holders. These reads only add detail to the output.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Force-release a lock
+/// Force-release a lock, or release it by its ticket
 ///
-/// Most backends notify a reachable holder immediately. On the others, such as MySQL and S3, the holder keeps running
-/// until its next extension, concurrently with the next holder, and a warning says so. If the holder is `lockctl run`,
-/// it kills its command when it learns of the loss. With takeover_delay, the next holder waits for that delay.
+/// After --force, most backends notify a reachable holder immediately. On the others, such as MySQL and S3, the holder
+/// keeps running until its next extension, concurrently with the next holder, and a warning says so. If the holder is
+/// `lockctl run`, it kills its command when it learns of the loss. With takeover_delay, the next holder waits for that
+/// delay.
 ///
-/// The exit status is 0 even if the lock was not held. A shared lock is released for all its current readers, unless
-/// --if-token selects one. The output names the holders that were removed, and those that hold the lock afterwards.
+/// With --force, the exit status is 0 even if the lock was not held. A shared lock is released for all its current
+/// readers, unless --if-token selects one. The output names the holders that were removed, and those that hold the lock
+/// afterwards.
 #[derive(clap::Args, Debug)]
 pub(crate) struct ReleaseArgs {
     /// Lock name
@@ -34,7 +37,7 @@ pub(crate) struct ReleaseArgs {
     #[command(flatten)]
     service: ServiceArgs,
 
-    /// Required, because the holder may still be running
+    /// Release even if the holder is still running
     #[arg(long)]
     force: bool,
 
@@ -42,16 +45,38 @@ pub(crate) struct ReleaseArgs {
     #[arg(long, value_name = "TOKEN")]
     if_token: Option<FencingToken>,
 
+    /// Release the lock of `lockctl acquire`
+    ///
+    /// Waits until no command uses the ticket. The exit status is 70 if the lock has expired or was already released,
+    /// since another client may have held it in the meantime.
+    #[arg(long, value_name = "TICKET", conflicts_with_all = ["force", "if_token"])]
+    ticket: Option<Ticket>,
+
+    /// Maximum wait for a command that uses the ticket
+    ///
+    /// As for `lockctl run`. Defaults to the configuration's wait field, or to no limit.
+    #[arg(short, long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "force")]
+    wait: Option<Duration>,
+
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
 }
 
-/// Force-releases a lock. It is not a failure if the lock was not held, or had another token.
+/// Releases a lock. A force-release does not fail if the lock was not held, or had another token.
 pub(crate) async fn release(args: ReleaseArgs, schemes: &Schemes) -> Result<Status, Failure> {
+    if let Some(ticket) = &args.ticket {
+        let status = tickets::release(&args.name, ticket, args.wait, &args.service, schemes).await?;
+        if status == Status::DONE && args.json {
+            print_json(&json!({ "name": args.name, "released": true }))?;
+        } else if status == Status::DONE {
+            print(&format!("{} was released\n", quoted(&args.name)))?;
+        }
+        return Ok(status);
+    }
     if !args.force {
         let message = "releasing another client's lock requires --force; the holder may still be running, \
-                       concurrently with the next holder";
+                       concurrently with the next holder; after `lockctl acquire`, use --ticket";
         return Err(Failure::new(Status::USAGE, message));
     }
     let service = Service::find(&args.service, schemes)?;

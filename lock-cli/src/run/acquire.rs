@@ -1,4 +1,6 @@
 //! Acquires the target of `lockctl run`, and detects a nested run that would deadlock.
+use std::time::Duration;
+
 use lock_core::ErrorKind;
 use rustix::process::Signal;
 
@@ -19,21 +21,24 @@ pub(crate) enum Acquired {
     Interrupted(Signal),
 }
 
+/// How a command waits for its target.
+#[derive(Clone, Copy)]
+pub(crate) struct Waiting {
+    pub(crate) nonblock: bool,
+    pub(crate) wait: Option<Duration>,
+    /// Whether the failure for contention names the holder. That costs a request, which is wasted if the message is not
+    /// printed.
+    pub(crate) names_holder: bool,
+}
+
 /// Acquires the target. Waits for as long as the arguments allow, unless a signal arrives.
 ///
 /// If a signal interrupts a request, the client cleans up when the caller closes it.
 pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signals) -> Result<Acquired, Failure> {
-    // With `-n` or a short wait, only a transient error can cause a long delay. That is not reported, because any
-    // output would make cron send mail.
-    let may_wait_long = !args.nonblock && args.wait.is_none_or(|wait| wait > FIRST_NOTICE);
+    let names_holder = args.verbose || (!is_quiet() && !args.contention_is_success());
+    let waiting = Waiting { nonblock: args.nonblock, wait: args.wait, names_holder };
     let acquisition = async {
-        let held = tokio::select! {
-            biased;
-            held = request(args, target) => held?,
-            never = report_long_wait(target), if may_wait_long => match never {},
-            never = report_wait(target) => match never {},
-        };
-        let Some(held) = held else { return Ok(Acquired::Skipped) };
+        let Some(held) = wait_for(target, waiting).await? else { return Ok(Acquired::Skipped) };
         match target.periodic_run() {
             Some(run) if args.record_on_success => run.check_writable(held.first()).await?,
             Some(run) => run.record_start(held.first()).await?,
@@ -51,25 +56,32 @@ pub(crate) async fn acquire(args: &RunArgs, target: &Target, signals: &mut Signa
     }
 }
 
-/// Acquires the target, or fails on contention. Returns `None` if a periodic job is to be skipped.
-async fn request(args: &RunArgs, target: &Target) -> Result<Option<Held>, Failure> {
-    if let Some(held) = acquire_nested(target).await? {
-        return Ok(Some(held));
-    }
-    let result = if args.nonblock { target.try_acquire().await } else { target.acquire().await };
-    match result {
-        Ok(Some(held)) => Ok(Some(held)),
-        Ok(None) if target.periodic_run().is_some() => Ok(None),
-        Ok(None) => Err(contention_failure(args, target).await),
-        Err(error) if error.kind() == ErrorKind::Timeout => Err(contention_failure(args, target).await),
-        Err(error) => Err(error.into()),
+/// Acquires the target, or fails on contention, and reports a long wait. Returns `None` if a periodic job is to be
+/// skipped.
+pub(crate) async fn wait_for(target: &Target, waiting: Waiting) -> Result<Option<Held>, Failure> {
+    // With `-n` or a short wait, only a transient error can cause a long delay. That is not reported, because any
+    // output would make cron send mail.
+    let may_wait_long = !waiting.nonblock && waiting.wait.is_none_or(|wait| wait > FIRST_NOTICE);
+    tokio::select! {
+        biased;
+        held = request(target, waiting) => held,
+        never = report_long_wait(target), if may_wait_long => match never {},
+        never = report_wait(target) => match never {},
     }
 }
 
-async fn contention_failure(args: &RunArgs, target: &Target) -> Failure {
-    // Naming the holder costs a request, which is wasted if the message is not printed.
-    let is_reported = args.verbose || (!is_quiet() && !args.contention_is_success());
-    Failure::new(Status::CONTENDED, target.contention_message(is_reported).await)
+async fn request(target: &Target, waiting: Waiting) -> Result<Option<Held>, Failure> {
+    if let Some(held) = acquire_nested(target).await? {
+        return Ok(Some(held));
+    }
+    let result = if waiting.nonblock { target.try_acquire().await } else { target.acquire().await };
+    match result {
+        Ok(Some(held)) => return Ok(Some(held)),
+        Ok(None) if target.periodic_run().is_some() => return Ok(None),
+        Err(error) if error.kind() != ErrorKind::Timeout => return Err(error.into()),
+        Ok(None) | Err(_) => {}
+    }
+    Err(Failure::new(Status::CONTENDED, target.contention_message(waiting.names_holder).await))
 }
 
 /// Handles the case that an enclosing `lockctl run` holds the target. Returns `None` if no enclosing run holds it.

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use lock_core::Semaphore;
 use lock_core::internal::parse_duration;
+use lock_core::{Semaphore, Ticket};
 
 use crate::exit::STATUSES;
 use crate::service::ServiceArgs;
@@ -179,6 +179,13 @@ pub(crate) struct RunArgs {
     /// crash just after a success also repeats the command, so it must be idempotent.
     #[arg(long, requires = "once_per")]
     pub(crate) record_on_success: bool,
+
+    /// Run under the lock of `lockctl acquire`
+    ///
+    /// Waits until no other command uses the ticket. The command does not start if the lock has expired or was
+    /// released. Afterwards the lock stays held for the ticket's time, even if the command has failed.
+    #[arg(long, value_name = "TICKET", conflicts_with_all = ["shared", "permits", "also", "once_per"])]
+    pub(crate) ticket: Option<Ticket>,
 
     /// Write Prometheus metrics to this file
     ///

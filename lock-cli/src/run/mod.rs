@@ -1,11 +1,12 @@
 //! `lockctl run`: acquires the lock, runs the command under it, and releases it.
 
-mod acquire;
+pub(crate) mod acquire;
 pub(crate) mod args;
 mod command;
-mod connect;
-mod held_locks;
-mod target;
+pub(crate) mod connect;
+pub(crate) mod held_locks;
+pub(crate) mod resume;
+pub(crate) mod target;
 mod terminal;
 mod verbose;
 mod wait_notices;
@@ -19,7 +20,7 @@ use lock_core::{Lock, LockClient, LossReason};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
-use crate::exit::{Failure, Status, log_message, log_step, set_quiet, set_verbose, warn};
+use crate::exit::{Failure, Status, log_step, set_quiet, set_verbose, warn};
 use crate::holder::describe;
 use crate::metrics::{self, Connecting};
 use crate::open_files;
@@ -34,7 +35,7 @@ use crate::run::target::Target;
 use crate::run::terminal::Terminal;
 use crate::run::verbose::Steps;
 use crate::run::wait_notices::report_takeover;
-use crate::service::{CLOSE_TIMEOUT, Service};
+use crate::service::{CLOSE_TIMEOUT, Service, report_unreleased};
 use crate::signals::{FORWARDED_SIGNALS, Signals};
 use crate::watchdog::handle::Watchdog;
 use crate::watchdog::messages::Job;
@@ -131,9 +132,7 @@ async fn connect_and_run(
     if !is_lost {
         steps.released(&unreleased);
     }
-    for name in unreleased {
-        log_message(format_args!("the service may still have a claim on lock {name:?}; it will expire after its TTL"));
-    }
+    report_unreleased(&unreleased);
     result
 }
 
@@ -194,7 +193,7 @@ async fn acquire_and_run(
             {
                 run.record_success(held.first()).await?;
             }
-            match held.release().await {
+            match target.end_hold(&held).await {
                 Some(gone) => (gone.clone(), lock_lost(gone.as_str(), LossReason::Gone)),
                 None => return Ok(status),
             }

@@ -1,4 +1,5 @@
-//! What `lockctl run` acquires: a lock, a set of locks, a permit of a semaphore, or the lock of a periodic job.
+//! What `lockctl run` acquires: a lock, a set of locks, a permit of a semaphore, the lock of a periodic job, or a
+//! detached lock.
 use std::collections::HashSet;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use crate::holder::describe;
 use crate::job::with_job;
 use crate::run::args::RunArgs;
 use crate::run::held_locks::Held;
+use crate::run::resume::{Purpose, Resume};
 
 pub(crate) enum Target {
     Lock(Lock),
@@ -19,6 +21,7 @@ pub(crate) enum Target {
     Set(MultiLock, Vec<Lock>),
     Semaphore(Semaphore),
     Periodic(PeriodicRun),
+    Resume(Resume),
 }
 
 /// Applies the options of the command line to a lock or a semaphore.
@@ -55,6 +58,9 @@ impl Target {
             return PeriodicRun::new(with_job(lock(args.name.as_str()), args.job.as_deref()), period)
                 .map(Self::Periodic);
         }
+        if let Some(ticket) = args.ticket.clone() {
+            return Ok(Self::Resume(Resume { lock: lock(args.name.as_str()), ticket, purpose: Purpose::Step }));
+        }
         if args.also.is_empty() {
             return Ok(Self::Lock(lock(args.name.as_str())));
         }
@@ -72,12 +78,13 @@ impl Target {
             Self::Set(set, locks) => Self::Set(set.wait(wait), locks),
             Self::Semaphore(semaphore) => Self::Semaphore(semaphore.wait(wait)),
             Self::Periodic(run) => Self::Periodic(run.wait(wait)),
+            Self::Resume(resume) => Self::Resume(Resume { lock: resume.lock.wait(wait), ..resume }),
         }
     }
 
     /// Returns why the last request of the running [`acquire`](Self::acquire) has failed, if it has.
     pub(crate) fn wait_error(&self) -> Option<Error> {
-        self.locks().iter().find_map(unstable::wait_error)
+        self.awaited_locks().iter().find_map(unstable::wait_error)
     }
 
     /// Waits for the target and acquires it. Returns `None` if a periodic job is to be skipped.
@@ -87,16 +94,26 @@ impl Target {
             Self::Set(set, _) => Some(set.acquire().await?.into()),
             Self::Semaphore(semaphore) => Some(semaphore.acquire().await?.into()),
             Self::Periodic(run) => run.acquire(warn).await?.map(Held::from),
+            Self::Resume(resume) => Some(resume.acquire().await?.into()),
         })
     }
 
+    /// Makes a single attempt. Contention is either `None` or a `Timeout`.
     pub(crate) async fn try_acquire(&self) -> Result<Option<Held>> {
         Ok(match self {
             Self::Lock(lock) => lock.try_acquire().await?.map(Held::from),
             Self::Set(set, _) => set.try_acquire().await?.map(Held::from),
             Self::Semaphore(semaphore) => semaphore.try_acquire().await?.map(Held::from),
             Self::Periodic(run) => run.clone().wait(Duration::ZERO).acquire(warn).await?.map(Held::from),
+            Self::Resume(resume) => Self::Resume(resume.clone()).wait(Duration::ZERO).acquire().await?,
         })
+    }
+
+    /// Releases `held` after the command, or detaches it again. Returns the name of a lock that turns out to be lost.
+    pub(crate) async fn end_hold(&self, held: &Held) -> Option<LockName> {
+        let Self::Resume(resume) = self else { return held.release().await };
+        let was_held = resume.end_step(held.first()).await;
+        if was_held { None } else { Some(held.first().name().clone()) }
     }
 
     /// Returns the target's name for messages, such as `lock "a"`.
@@ -104,6 +121,7 @@ impl Target {
         match self {
             Self::Lock(lock) => format!("lock {}", quoted(lock.name())),
             Self::Periodic(run) => format!("lock {}", quoted(run.lock().name())),
+            Self::Resume(resume) => format!("lock {}", quoted(resume.lock.name())),
             Self::Set(_, locks) => {
                 format!("locks {}", Vec::from_iter(locks.iter().map(|lock| quoted(lock.name()))).join(", "))
             }
@@ -118,7 +136,7 @@ impl Target {
         // A reader does not conflict with another reader. It explains the contention only if the target is a single
         // lock, since otherwise a different lock may be the cause.
         let is_single = matches!(self, Self::Lock(_));
-        for lock in self.locks().into_iter().take(count) {
+        for lock in self.awaited_locks().into_iter().take(count) {
             if let Some(holder) = lock.inspect().await?
                 && !is_this_process(&holder)
                 && (is_single || lock.mode().conflicts_with(holder.mode))
@@ -150,6 +168,9 @@ impl Target {
         if let Some(holder) = holder {
             return format!("lock {:?} is held by {}", holder.name, holder.description);
         }
+        if matches!(self, Self::Resume(_)) {
+            return format!("{} is held by another step with this ticket", self.describe());
+        }
         if matches!(self, Self::Set(..)) {
             return format!("one of the {} is held by another client", self.describe());
         }
@@ -165,6 +186,15 @@ impl Target {
     /// still has to wait.
     async fn obstacle(&self, lock: &Lock, holder: Holder) -> Obstacle {
         let mut description = describe(&holder);
+        if let Self::Resume(resume) = self
+            && let Ok(name) = resume.lock.name().parse()
+        {
+            return Obstacle { name, description: description + ", another step with this ticket" };
+        }
+        // The process that acquired a detached lock has usually exited.
+        if let Ok(Some(_)) = unstable::detached(lock, &holder).await {
+            description += ", detached";
+        }
         if !self.conflicts_with(holder.mode) {
             description += ", and a writer is waiting";
             if lock.holders().await.is_ok_and(|readers| readers.len() >= LOWEST_READER_LIMIT) {
@@ -202,10 +232,16 @@ impl Target {
         self.locks().into_iter().find(|lock| lock.name() == name.as_str()).expect("the target has this lock")
     }
 
+    /// Returns the locks for which the acquisition waits.
+    fn awaited_locks(&self) -> Vec<Lock> {
+        if let Self::Resume(resume) = self { vec![resume.bearer_lock()] } else { self.locks() }
+    }
+
     fn locks(&self) -> Vec<Lock> {
         match self {
             Self::Lock(lock) => vec![lock.clone()],
             Self::Periodic(run) => vec![run.lock().clone()],
+            Self::Resume(resume) => vec![resume.lock.clone()],
             Self::Set(_, locks) => locks.clone(),
             Self::Semaphore(semaphore) => (0..semaphore.permits()).map(|slot| semaphore.slot(slot)).collect(),
         }

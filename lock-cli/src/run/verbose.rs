@@ -18,12 +18,15 @@ pub(crate) struct Steps {
     /// When the current step started.
     step_start: BootTime,
     acquired: Vec<LockName>,
+    /// What happens to the locks after the command.
+    ending: &'static str,
 }
 
 impl Steps {
     pub(crate) fn start(target: &Target) -> Self {
         log_step(|| format!("acquiring {}", target.describe()));
-        Self { step_start: Clock::system().now(), acquired: Vec::new() }
+        let ending = if matches!(target, Target::Resume(_)) { "detached" } else { "released" };
+        Self { step_start: Clock::system().now(), acquired: Vec::new(), ending }
     }
 
     pub(crate) fn acquired(&mut self, held: &Held) {
@@ -41,7 +44,7 @@ impl Steps {
         let held_for = self.end_step();
         let unreleased: HashSet<_> = unreleased.iter().collect();
         for name in self.acquired.iter().filter(|name| !unreleased.contains(name)) {
-            log_step(|| format!("released lock {name:?} after {held_for:.3} s"));
+            log_step(|| format!("{} lock {name:?} after {held_for:.3} s", self.ending));
         }
     }
 

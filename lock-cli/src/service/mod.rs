@@ -204,6 +204,13 @@ impl Service {
     }
 }
 
+/// Reports the locks that closing a client could not release.
+pub(crate) fn report_unreleased(names: &[LockName]) {
+    for name in names {
+        log_message(format_args!("the service may still have a claim on lock {name:?}; it will expire after its TTL"));
+    }
+}
+
 /// Returns a preflight warning and its remedy in one line.
 pub(crate) fn describe_finding(finding: &Finding) -> String {
     visible(&format!("{}; {}", finding.found, finding.remedy))

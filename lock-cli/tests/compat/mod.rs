@@ -16,6 +16,7 @@ mod primitives;
 mod s3_store;
 mod shared;
 pub(crate) mod store;
+mod tickets;
 mod watermarks;
 
 use lock_lab::{Extra, REDIS, tests};
@@ -24,6 +25,7 @@ use lock_matrix::{Tests, calls};
 
 use crate::support::Locks;
 use crate::support::version::Version::{Current, Released};
+use crate::tickets::WITHOUT_TICKETS;
 
 // The backends of each release.
 pub(crate) const IN_064B90E: &[Kind] = &[File, Redis, Redlock, Etcd, ZooKeeper];
@@ -42,6 +44,7 @@ pub(crate) fn register(tests: &mut Tests) {
         lock_delay::the_marker_is_written_and_read(Current),
         migration::records_are_read(Current),
         migration::records_are_written(Current),
+        tickets::format_1_is_read_and_written(),
     ];
     let with_releases = calls![
         interface_064b90e::flags(Released("064b90e")),
@@ -94,6 +97,11 @@ fn register_release(tests: &mut Tests, commit: &'static str, kinds: &[Kind]) {
     tests.on_each_with(mixed::contend, release).only(kinds).in_group(Extra::RELEASES);
     tests.on_each_with(mixed::list_and_inspect, release).only(kinds).in_group(Extra::RELEASES);
     tests.on_each_with(mixed::force_release, release).only(kinds).in_group(Extra::RELEASES);
+    tests
+        .on_each_with(tickets::a_detached_lock_excludes, release)
+        .only(kinds)
+        .except(WITHOUT_TICKETS, "it has no tickets")
+        .in_group(Extra::RELEASES);
     tests.on_each_with(shared::exclude_a_writer, release).only(kinds).in_group(Extra::RELEASES);
     tests.on_each_with(shared::contend, release).only(kinds).in_group(Extra::RELEASES);
     tests.on_each_with(mixed::hand_over_with_sentinel, release).only(&[Redis]).in_group(Extra::RELEASES);

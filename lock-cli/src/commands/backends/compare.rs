@@ -84,6 +84,7 @@ const ASPECTS: &[Aspect] = &[
     },
     Aspect { key: "Supports shared locks", title: "Supports shared locks", read: |backend| yes(backend.can_share) },
     Aspect { key: "Supports watermarks", title: "Supports watermarks", read: |backend| yes(backend.has_watermarks) },
+    Aspect { key: "Supports tickets", title: "Supports tickets", read: |backend| yes(backend.can_detach) },
     Aspect { key: FAULTS, title: FAULTS, read: faults },
 ];
 

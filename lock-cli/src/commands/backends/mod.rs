@@ -30,7 +30,7 @@ macro_rules! explained_row {
     };
 }
 
-const ROWS: [Row; 18] = [
+const ROWS: [Row; 19] = [
     explained_row!("scope", scope),
     explained_row!("expiry clock", expiry_clock),
     Row {
@@ -78,6 +78,10 @@ const ROWS: [Row; 18] = [
         read: |backend| {
             Cell::new(yes(backend.has_watermarks), "Whether it stores the records of periodic jobs and migrations.")
         },
+    },
+    Row {
+        title: "tickets",
+        read: |backend| Cell::new(yes(backend.can_detach), "Whether a lock can be detached, and outlive its process."),
     },
 ];
 
