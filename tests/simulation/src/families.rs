@@ -27,6 +27,7 @@ pub(crate) fn scenario(family: Family, rng: &mut Rng) -> Scenario {
         Family::Orderly => orderly(&mut scenario, rng),
         Family::Handlers => handlers(&mut scenario, rng),
         Family::Marks => marks(&mut scenario, rng),
+        Family::Tickets => tickets(&mut scenario, rng),
     }
     scenario
 }
@@ -226,6 +227,22 @@ fn marks(scenario: &mut Scenario, rng: &mut Rng) {
     let refusals = Episode::everywhere(Fault::MarkRefusal, start..start + scenario.ttl * 4 + scenario.op_timeout);
     scenario.faults.episodes.push(Episode { percent: pick(rng, &[50, 100, 100]), ..refusals });
     scenario.faults.episodes.sort_by_key(|episode| episode.start);
+}
+
+fn tickets(scenario: &mut Scenario, rng: &mut Rng) {
+    // A migration excludes tickets, and a grant that belongs to a session cannot outlive its client.
+    scenario.services = vec![Behavior { ttl_per: TtlPer::Claim, ..behavior(rng) }];
+    scenario.faults.episodes.retain(|episode| episode.service.is_none());
+    scenario.kinds = vec![Exclusive];
+    scenario.lock_names = 1;
+    let adjust = pick(rng, &[far as fn(&mut Scenario, &mut Rng), record]);
+    adjust(scenario, rng);
+    if rng.bool() {
+        // A request of a bearer arrives after its lease has expired, while the next bearer is working.
+        let late = Episode::everywhere(pick(rng, &[Fault::Delay, Fault::Reset]), Duration::ZERO..scenario.ttl * 12);
+        let host = Some(rng.usize(..scenario.hosts));
+        scenario.faults.episodes.insert(0, Episode { host, percent: 50, delay: scenario.ttl * 3, ..late });
+    }
 }
 
 fn store(rng: &mut Rng, ttl: Duration) -> Behavior {

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use lock_core::unstable::is_ticket_lock;
 use lock_core::{Claim, FencingToken, Lease, LockName, Mode, OwnerId};
 
 use crate::plan::Plan;
@@ -95,6 +96,8 @@ pub(crate) struct ClaimRecord {
     /// Whether a request took effect after its call had ended. In that case, the client cannot know when the claim
     /// expires.
     pub(crate) had_late_request: bool,
+    /// Whether the grant has passed to a ticket, so that its client is no longer responsible for it.
+    pub(crate) is_detached: bool,
 }
 
 /// A claim at one service.
@@ -144,12 +147,22 @@ impl Ledger {
             has_panicked: false,
             is_abandoned: false,
             had_late_request: false,
+            is_detached: false,
         });
         number
     }
 
     pub(crate) fn number_of(&self, owner: OwnerId) -> Option<usize> {
         self.by_owner.get(&owner).copied()
+    }
+
+    /// Sorts lock names in a repeatable order. The names of a ticket's locks contain a random owner ID, so those follow
+    /// the others, in the order of their first claims.
+    pub(crate) fn sort(&self, names: &mut [LockName]) {
+        names.sort_by_cached_key(|name| {
+            let first_claim = || self.claims.iter().position(|record| record.name() == name);
+            (if is_ticket_lock(name) { first_claim() } else { None }, name.clone())
+        });
     }
 
     pub(crate) fn plan_of(&self, claim: &ClaimRecord) -> Option<&Plan> {
@@ -193,6 +206,15 @@ impl ClaimRecord {
 
     pub(crate) fn conflicts_with(&self, name: &LockName, mode: Mode) -> bool {
         self.name() == name && self.claim.mode.conflicts_with(mode)
+    }
+
+    /// Returns whether this is a claim on the marker or the bearer lock of the ticket of `owner`.
+    pub(crate) fn belongs_to_ticket_of(&self, owner: OwnerId) -> bool {
+        is_ticket_lock(self.name()) && self.name().as_str().contains(&owner.to_string())
+    }
+
+    pub(crate) fn is_marker(&self) -> bool {
+        is_ticket_lock(self.name()) && !self.name().as_str().ends_with("/bearer")
     }
 
     pub(crate) fn has_sent_release(&self) -> bool {

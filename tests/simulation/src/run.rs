@@ -12,10 +12,10 @@ use tokio::task::{JoinHandle, LocalSet, spawn_local};
 use tokio::time::{advance, sleep, timeout};
 
 use crate::host::Hosts;
-use crate::seed::Seed;
+use crate::seed::{Family, Seed};
 use crate::trace::Events;
 use crate::world::World;
-use crate::{host_faults, leaks, liveness, migration, orders, workload};
+use crate::{host_faults, leaks, liveness, migration, orders, pipelines, workload};
 
 // How many operations each task runs in each phase.
 const OPERATIONS_DURING_FAULTS: usize = 3;
@@ -96,6 +96,12 @@ async fn run_phases(world: Arc<World>) {
 fn start_tasks(hosts: &Rc<Hosts>, operations: usize) -> Vec<JoinHandle<()>> {
     let scenario = &hosts.world.scenario;
     let tasks = 0..scenario.hosts * scenario.tasks_per_host;
+    if scenario.family == Family::Tickets {
+        let shared = Rc::default();
+        let run =
+            |task| pipelines::run_task(Rc::clone(hosts), Rc::clone(&shared), task % scenario.hosts, operations * 2);
+        return tasks.map(run).map(spawn_local).collect();
+    }
     tasks.map(|task| spawn_local(workload::run_task(Rc::clone(hosts), task % scenario.hosts, operations))).collect()
 }
 

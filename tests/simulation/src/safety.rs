@@ -5,11 +5,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use lock_core::unstable::is_ticket_lock;
 use lock_core::{Claim, Lease, LeaseState, LockName};
 
 use crate::ledger::{ClaimRecord, LeaseRecord, Ledger};
 use crate::plan::Plan;
 use crate::scenario::{Kind, NEW_SERVICE, Queue};
+use crate::seed::Family;
 use crate::world::{World, check};
 
 /// No workload needs this many requests. Without the limit, a busy loop would keep the paused clock from advancing.
@@ -30,6 +32,10 @@ pub(crate) fn check_request(world: &World, service: usize, number: usize, reques
     ledger.claims[number].last_request_at = world.now();
     check!(world, name, ledger.requests <= MAX_REQUESTS, "the clients are in a busy loop");
     let record = &ledger.claims[number];
+    // A bearer has no place for the grants of its ticket, and learns from an extension whether they were released.
+    if request == Request::Extend && world.scenario.family == Family::Tickets {
+        return;
+    }
     if request != Request::Release {
         let was_released = record.stored[service].release_sent_at.is_some();
         check!(world, name, !was_released, "claim {number} sends {request:?} after its release");
@@ -91,7 +97,7 @@ pub(crate) fn check_watch(world: &World, service: usize, claim: &Claim) {
         let is_rollback = world.scenario.is_migration()
             && record.lease.is_none()
             && record.stored[NEW_SERVICE].release_sent_at.is_none();
-        let was_released = record.stored[service].release_sent_at.is_some() && !is_rollback;
+        let was_released = record.stored[service].release_sent_at.is_some() && !is_rollback && !record.is_detached;
         check!(world, claim.name.as_str(), !was_released, "claim {number} starts a watch after its release");
     }
 }
@@ -239,6 +245,13 @@ pub(crate) fn check_reported(world: &World, client: usize, reported: &[LockName]
     for (number, record) in world.ledger().claims.iter().enumerate().filter(|(_, record)| record.client == client) {
         let name = record.name().as_str();
         let remains = record.stored.iter().any(|stored| stored.exists(now)) && !record.had_late_request;
-        check!(world, name, !remains || reported.contains(record.name()), "claim {number} is not reported");
+        // A detached lock stays held on purpose, and the locks of its ticket have no name that the application knows.
+        let is_exempt = record.is_detached || is_ticket_lock(record.name());
+        check!(
+            world,
+            name,
+            !remains || is_exempt || reported.contains(record.name()),
+            "claim {number} is not reported"
+        );
     }
 }

@@ -30,10 +30,12 @@ pub(crate) enum Family {
     Handlers,
     /// Like `Takeover`. Only the requests for the marks fail, for longer than most callers wait.
     Marks,
+    /// Like `Far` or `Record`. Holders detach their locks, and tasks on all hosts resume them.
+    Tickets,
 }
 
 impl Family {
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::Near,
         Self::Far,
         Self::Record,
@@ -44,6 +46,7 @@ impl Family {
         Self::Orderly,
         Self::Handlers,
         Self::Marks,
+        Self::Tickets,
     ];
 
     fn name(self) -> String {

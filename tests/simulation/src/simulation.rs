@@ -6,7 +6,7 @@
 //! | `search`, `run` | running many seeds, and the phases of one run |
 //! | `seed`, `families`, `scenario`, `faults`, `plan`, `random` | a seed's services, faults and operations |
 //! | `host`, `host_faults`, `migration` | the hosts, and what happens to them |
-//! | `workload`, `api_calls`, `spawned`, `jobs`, `orders`, `operation` | everything above the client |
+//! | `workload`, `api_calls`, `spawned`, `jobs`, `orders`, `pipelines`, `operation` | everything above the client |
 //! | `observed_backend`, `services` | everything below the client |
 //! | `safety`, `liveness`, `takeover_time`, `period_checks`, `orderly_checks`, `leaks` | the checks |
 //! | `world`, `ledger`, `load`, `trace` | the shared state of a run, its ground truth, and its events |
@@ -32,6 +32,7 @@ mod operation;
 mod orderly_checks;
 mod orders;
 mod period_checks;
+mod pipelines;
 mod plan;
 mod random;
 mod run;
@@ -51,7 +52,7 @@ use std::process::Command;
 
 use self::run::run;
 use self::search::{SEED_VARIABLE, search};
-use self::seed::Family::{Crowd, Far, Handlers, Marks, Near, Orderly, Record, Takeover};
+use self::seed::Family::{Crowd, Far, Handlers, Marks, Near, Orderly, Record, Takeover, Tickets};
 use self::seed::Seed;
 use self::trace::Events;
 
@@ -94,6 +95,11 @@ fn fixed_mark_seeds() {
 }
 
 #[test]
+fn fixed_ticket_seeds() {
+    search((0..200).map(|number| Seed::new(Tickets, number)));
+}
+
+#[test]
 fn kept_seeds() {
     search(KEPT_SEEDS.iter().copied());
 }
@@ -103,6 +109,18 @@ fn kept_seeds() {
 #[ignore = "takes minutes: scripts/test --full seeds"]
 fn merge_seeds() {
     search((0..50_000).map(Seed::nth_takeover).chain((0..50_000).map(Seed::nth)));
+}
+
+#[test]
+#[ignore = "takes minutes: scripts/test --full seeds"]
+fn merge_seeds_with_tickets() {
+    search((0..50_000).map(|number| Seed::new(Tickets, number)));
+}
+
+#[test]
+#[ignore = "takes minutes: scripts/test --full simulation"]
+fn new_ticket_seeds() {
+    search_new(|number| Seed::new(Tickets, number));
 }
 
 #[test]

@@ -83,7 +83,10 @@ async fn run_process(
 
 /// Awaits `future`, subject to `interruption`. Returns `None` if the interruption cancels the future, which the caller
 /// then drops.
-async fn interrupt<F: Future>(interruption: Option<Interruption>, mut future: Pin<&mut F>) -> Option<F::Output> {
+pub(crate) async fn interrupt<F: Future>(
+    interruption: Option<Interruption>,
+    mut future: Pin<&mut F>,
+) -> Option<F::Output> {
     match interruption {
         None => Some(future.await),
         Some(Interruption::Timeout(time)) => timeout(time, future).await.ok(),

@@ -105,7 +105,10 @@ impl MemoryServer {
     }
 
     pub(crate) fn held(&self) -> Vec<LockName> {
-        ready(self.memory.list("", None)).unwrap().items.into_iter().map(|holder| holder.name).collect()
+        let holders = ready(self.memory.list("", None)).unwrap().items;
+        let mut names = Vec::from_iter(holders.into_iter().map(|holder| holder.name));
+        self.world.ledger().sort(&mut names);
+        names
     }
 
     pub(crate) fn is_unused(&self, name: &LockName) -> bool {

@@ -161,7 +161,7 @@ impl StoreServer {
     fn names(&self, kind: Kind) -> Vec<LockName> {
         let state = lock(&self.state);
         let mut names = Vec::from_iter(state.records.keys().filter(|key| key.kind == kind).map(|key| key.name.clone()));
-        names.sort();
+        self.world.ledger().sort(&mut names);
         names
     }
 
