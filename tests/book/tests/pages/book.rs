@@ -53,6 +53,7 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("backends/s3.md", "Bucket settings", &["sh"]),
     ("backends/s3.md", "GitHub Actions", &["yaml"]),
     ("backends/s3.md", PERMISSIONS, &["json"]),
+    ("guide/tickets.md", "GitHub Actions", &["yaml"]),
     ("backends/writing-a-backend.md", "The manifest", &["toml"]),
     ("backends/writing-a-backend.md", "Running it", &["sh"]),
     ("backends/zookeeper.md", CLEANUP, &["sh"]),

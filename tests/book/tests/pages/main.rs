@@ -21,6 +21,7 @@ mod scripts;
 mod secured;
 mod structure;
 mod terminal;
+mod tickets;
 mod upgrade;
 
 use std::process::ExitCode;
@@ -78,6 +79,7 @@ fn main() -> ExitCode {
         other_tools::clients_that_set_a_key_exclude_and_are_excluded,
         scripts::the_steps_of_the_conformance_workflow_run,
         scripts::the_three_uses_in_the_readme_run,
+        tickets::two_runs_of_the_workflow_do_not_interleave,
         secured::the_redis_examples_work_with_tls_and_the_documented_acl,
         secured::the_cluster_example_works_with_the_documented_acls,
         secured::the_sentinel_example_works_with_the_documented_acls,
@@ -111,6 +113,7 @@ fn main() -> ExitCode {
     tests.add(Some(KUBE_APISERVER), tests![kubernetes::the_examples_work_with_the_documented_role]);
     tests.add(Some(MARIADB), tests![secured::the_printed_mysql_schema_is_enough_for_doctor]);
     tests.add(Some(MINIO), tests![s3::two_runs_of_the_workflow_do_not_overlap]);
+    tests.add(Some(tickets::ACTIONLINT), tests![tickets::actionlint_accepts_the_workflow]);
     tests.add(Some(REDIS), slow);
     tests.add(None, interop);
     tests.add(Some(AWS_CLI), Extra::S3.tests(tests![cleanup::old_objects_are_removed_from_s3]));
