@@ -41,7 +41,7 @@ pub(crate) enum Freshness {
 }
 
 pub(crate) struct LeasePool {
-    pub(crate) clock: Clock,
+    pub(super) clock: Clock,
     table: Mutex<Table>,
 }
 
@@ -153,17 +153,12 @@ impl LeasePool {
 
     /// Records that a request has granted or renewed the lease. `sent_at` is when that request was sent.
     pub(super) fn record_renewal(&self, lease: Lease, sent_at: BootTime) {
-        self.record_validity(lease, sent_at + lease.ttl);
-    }
-
-    /// Records that the lease does not expire before `valid_until`.
-    pub(crate) fn record_validity(&self, lease: Lease, valid_until: BootTime) {
         let mut table = lock(&self.table);
         if table.records.len() >= table.prune_at {
             table.prune(self.clock.now());
         }
         let record = table.record_or_insert(lease.id);
-        record.valid_until = record.valid_until.max(valid_until);
+        record.valid_until = record.valid_until.max(sent_at + lease.ttl);
     }
 }
 

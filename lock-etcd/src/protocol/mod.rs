@@ -9,7 +9,7 @@ pub(crate) mod release;
 use std::time::Duration;
 
 use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
-use lock_core::{Claim, Place, Result};
+use lock_core::{Claim, Error, ErrorKind, Place, Result};
 
 use crate::cluster::hedge_delay;
 use crate::lease::{Lease, Leases, LiveLease, time_to_live};
@@ -18,11 +18,6 @@ use crate::store::{Store, read_key, reads};
 
 /// The maximum number of tries in one call. A call starts over after a concurrent change.
 const MAX_TRIES: usize = 5;
-
-/// Returns whether the claim was rebuilt from a ticket. Any other claim with a token has a place.
-fn is_detached(claim: &Claim) -> bool {
-    claim.token.is_some() && claim.place.is_none()
-}
 
 /// The state of a claim that has a key. The core keeps it between calls, as a [`Place`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,18 +61,20 @@ impl ClaimState {
 
     /// Reads the state from the cluster, after a request of the claim got no response, or for a detached lock.
     async fn recover(store: &Store, leases: &Leases, claim: &Claim) -> Result<Option<Self>> {
-        let Some(own) = store.get_one(&store.keys.claim(claim)).await? else { return Ok(None) };
-        let sent_at = leases.pool.clock.now();
-        let Some(LiveLease { lease, remaining }) = time_to_live(&store.cluster, own.lease()).await? else {
-            return Ok(None);
-        };
-        // A member that has just lost the leadership can report a time beyond the TTL, which proves nothing.
-        if is_detached(claim) && remaining <= lease.ttl {
-            // Another client may have granted the lease. Without this, it would count as expired and be replaced.
-            leases.pool.record_validity(lease, sent_at + remaining);
+        let mut missing_lease = None;
+        for _ in 0..MAX_TRIES {
+            let Some(own) = store.get_one(&store.keys.claim(claim)).await? else { return Ok(None) };
+            if missing_lease == Some(own.lease()) {
+                return Ok(None);
+            }
+            if let Some(LiveLease { lease, .. }) = time_to_live(&store.cluster, own.lease()).await? {
+                leases.pool.assign(lease, claim.owner);
+                return Ok(Some(Self { lease, created: own.create_revision(), in_doubt: true }));
+            }
+            // The lease has expired, or another call has moved the key and revoked it. The next read shows which.
+            missing_lease = Some(own.lease());
         }
-        leases.pool.assign(lease, claim.owner);
-        Ok(Some(Self { lease, created: own.create_revision(), in_doubt: true }))
+        Err(Error::new(ErrorKind::Unavailable, "the lock's lease changed during every attempt to read it"))
     }
 
     /// Moves the claim's key to a new lease. The key and its token stay the same. The new lease has the requested TTL,

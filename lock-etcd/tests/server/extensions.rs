@@ -1,7 +1,8 @@
-//! Extensions that are sent together.
+//! Extensions that are sent together, or by several clients.
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
 use futures_util::future::join_all;
 use lock_core::{Backend, Claim, Extension};
 use lock_etcd::EtcdBackend;
@@ -58,4 +59,49 @@ pub(crate) async fn the_extensions_of_a_rejected_batch_are_sent_alone() {
     let backend = etcd.backend();
     let claims = acquire_all(&backend).await;
     assert_eq!(extend_all(&backend, &claims).await, Vec::<usize>::new());
+}
+
+/// Acquires a lock, and returns the claim that a bearer of its ticket would send.
+async fn detached(etcd: &Etcd) -> Claim {
+    let mut claim = claim("a");
+    acquires(&etcd.backend(), &mut claim).await;
+    claim.place = None;
+    claim.unsure = true;
+    claim
+}
+
+/// A bearer that was killed may have sent a move, which arrives just before its new lease expires.
+pub(crate) async fn an_extension_of_a_detached_lock_defeats_a_move_that_is_in_flight() {
+    let etcd = Etcd::start().await;
+    let claim = detached(&etcd).await;
+    let key = format!("lock/a/{}", claim.owner);
+    let bearer = etcd.backend();
+    for _ in 0..3 {
+        let expiring = etcd.plain.lease_client().grant(60, None).await.unwrap().id();
+        let late_move = Txn::new()
+            .when([Compare::lease(key.as_str(), CompareOp::Equal, lease_of(&etcd, &claim).await)])
+            .and_then([TxnOp::put(key.as_str(), "", Some(PutOptions::new().with_lease(expiring).with_ignore_value()))]);
+        assert_ne!(bearer.extend(&claim).await.unwrap(), Extension::Lost);
+        etcd.plain.kv_client().txn(late_move).await.unwrap();
+        etcd.plain.lease_client().revoke(expiring).await.unwrap();
+        assert_eq!(etcd.keys("lock/a/").await, [key.as_str()]);
+    }
+}
+
+pub(crate) async fn a_detached_lock_whose_key_is_being_moved_is_not_reported_as_lost() {
+    static READS: AtomicUsize = AtomicUsize::new(0);
+    let etcd = Etcd::start().await;
+    let claim = detached(&etcd).await;
+    let slow_read = Difference::Delays("/LeaseTimeToLive", Duration::from_millis(500), &READS);
+    let slow = EtcdBackend::new(config([relay(etcd.servers[0].address(), slow_read).await]));
+    let move_and_revoke = async {
+        while READS.load(Ordering::Relaxed) == 0 {
+            sleep(Duration::from_millis(5)).await;
+        }
+        let other = etcd.backend();
+        other.extend(&claim).await.unwrap();
+        other.close().await;
+    };
+    let (extension, ()) = tokio::join!(slow.extend(&claim), move_and_revoke);
+    assert_ne!(extension.unwrap(), Extension::Lost);
 }

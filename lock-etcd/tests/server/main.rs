@@ -43,6 +43,8 @@ fn main() -> ExitCode {
         waiting::a_waiter_whose_key_was_deleted_does_not_acquire_beside_a_later_claim,
         extensions::concurrent_extensions_share_streams_and_each_gets_its_own_result,
         extensions::the_extensions_of_a_rejected_batch_are_sent_alone,
+        extensions::an_extension_of_a_detached_lock_defeats_a_move_that_is_in_flight,
+        extensions::a_detached_lock_whose_key_is_being_moved_is_not_reported_as_lost,
         access::an_authentication_error_gives_the_reason_but_not_the_password,
         access::a_user_needs_permissions_only_on_the_prefix,
         access::holders_and_waiters_continue_when_they_have_to_authenticate_again,
