@@ -103,10 +103,11 @@ async fn show_json(lock: &Lock) -> Result<bool, Failure> {
     let holders = lock.holders().await?;
     let mut json = holder::lock_to_json(&holders);
     if !json.is_null() {
-        json["waiters"] = json!(optional("waiters", lock.waiters().await));
-    }
-    if let Some(Detached { bearer }) = read_ticket(lock, &holders).await {
-        json["detached"] = json!({ "bearer": bearer });
+        let (waiters, ticket) = tokio::join!(lock.waiters(), read_ticket(lock, &holders));
+        json["waiters"] = json!(optional("waiters", waiters));
+        if let Some(Detached { bearer }) = ticket {
+            json["detached"] = json!({ "bearer": bearer });
+        }
     }
     print_json(&json)?;
     Ok(!json.is_null())

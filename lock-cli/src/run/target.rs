@@ -191,10 +191,6 @@ impl Target {
         {
             return Obstacle { name, description: description + ", another step with this ticket" };
         }
-        // The process that acquired a detached lock has usually exited.
-        if let Ok(Some(_)) = unstable::detached(lock, &holder).await {
-            description += ", detached";
-        }
         if !self.conflicts_with(holder.mode) {
             description += ", and a writer is waiting";
             if lock.holders().await.is_ok_and(|readers| readers.len() >= LOWEST_READER_LIMIT) {

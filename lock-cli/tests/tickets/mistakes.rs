@@ -96,7 +96,8 @@ pub(super) async fn a_nested_use_of_a_ticket_does_not_deadlock() {
     let shell = Shell::new();
     for nested in ["run --ticket $ticket a true", "release --ticket $ticket a", "run a true", "acquire --for 1m a"] {
         let script = format!(
-            "export LOCK_URL=$1; ticket=$(lockctl acquire --for 1m a); lockctl run --ticket $ticket a -- lockctl {nested}
+            "export LOCK_URL=$1; ticket=$(lockctl acquire --for 1m a)
+             lockctl run --ticket $ticket a -- lockctl {nested}
              echo status $?; lockctl release --ticket $ticket a"
         );
         let output = shell.expect(&script, &service.url(), 0, "status 75").await;

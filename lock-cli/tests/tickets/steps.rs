@@ -37,7 +37,7 @@ pub(super) async fn steps_that_start_together_run_in_turn(kind: Kind, round_trip
     let shown = locks.inspect("a").await;
     assert_eq!((&shown["detached"], &shown["token"]), (&json!({ "bearer": null }), &json!(pipeline.token)));
     assert!((45_000..=75_000).contains(&shown["remaining_ms"].as_u64().unwrap()), "{shown}");
-    assert!(assert_refused(&locks, &["-n"]).await.stderr.ends_with(", detached\n"));
+    assert_refused(&locks, &["-n"]).await;
     let listed = locks.json(&["list", "--json"]).await;
     assert_eq!(Vec::from_iter(listed.as_array().unwrap().iter().map(|lock| &lock["name"])), ["a"]);
 
