@@ -113,7 +113,7 @@ async fn request_ticket(
     let backend = &*service.backend;
     let request = || async {
         if let Some(resumed) = &resumed {
-            // An extension by the keeper would also prolong the bearer lock, for which the next bearer may have to wait.
+            // The keeper's extension would also prolong the bearer lock, which the next bearer may have to wait out.
             return service.admin_call(ticket::renew(backend, lease.name(), resumed, ttl)).await;
         }
         let ticket = service.admin_call(ticket::issue(backend, &lease, ttl)).await?;
@@ -140,8 +140,8 @@ impl Lock {
     /// releases the lock**, and makes the ticket invalid. To pass the lock on, detach it again.
     ///
     /// If the bearer crashes or its lease expires, the ticket stays valid for its TTL, and another client can resume
-    /// it. To leave time for that, the guard's [`ttl`](Self::ttl) is at most half of the ticket's. All bearers have the
-    /// same token, so a fence cannot reject a stale write from an earlier bearer.
+    /// it. To leave time for that, the guard's [`ttl`](Self::ttl) is lowered to half of the ticket's, if the backend
+    /// allows that. All bearers have the same token, so a fence cannot reject a stale write from an earlier bearer.
     ///
     /// # Errors
     ///

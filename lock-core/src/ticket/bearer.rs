@@ -29,7 +29,7 @@ pub(crate) struct Bearer {
 
 impl Bearer {
     pub(crate) fn new(ticket: &Ticket, client: &Capabilities) -> Self {
-        // A ticket from another service may have a TTL that this one rejects. It should fail as any foreign ticket does.
+        // A ticket from another service should fail as a foreign ticket, even if this service rejects its TTL.
         let ttl = ticket.ttl.min(client.ttl_max).max(client.shortest_ttl());
         let name = Self::name_for(&marker_name(ticket.owner, ticket.token));
         Self { ticket: Ticket { ttl, ..ticket.clone() }, name, keeps_lock: false, is_last: AtomicBool::new(false) }

@@ -5,12 +5,12 @@
 //!
 //! | lock | held | purpose |
 //! | --- | --- | --- |
-//! | the *marker* | from the first `detach` until the ticket is released | the ticket is valid only while this is held |
+//! | the *marker* | from the first `detach` until the release | the ticket is valid only while this is held |
 //! | the *bearer lock* | by each resumed guard | an ordinary exclusive claim, which also extends the other two |
 //!
 //! The bearer lock alone is not enough. A release request can arrive after any delay, even after its sender has lost
 //! the bearer lock, and it would then free the lock under the next bearer. So a bearer first releases the marker, then
-//! confirms that it is still the bearer, and only then releases the lock. Every later bearer finds the marker gone, and
+//! confirms that it is the bearer, and only then releases the lock. Every later bearer finds the marker gone, and
 //! does not start.
 
 mod bearer;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::{project, read};
 
 /// A module may import those after it. The comment in lock-core's `lib.rs` says what each is for.
-const LAYERS: [&str; 21] = [
+const LAYERS: [&str; 22] = [
     "unstable",
     "internal",
     "test_locks",
@@ -14,6 +14,7 @@ const LAYERS: [&str; 21] = [
     "migration",
     "client",
     "keeper",
+    "ticket",
     "takeover",
     "lifecycle",
     "lease",
