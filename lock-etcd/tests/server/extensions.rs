@@ -98,9 +98,10 @@ pub(crate) async fn a_detached_lock_whose_key_is_being_moved_is_not_reported_as_
         while READS.load(Ordering::Relaxed) == 0 {
             sleep(Duration::from_millis(5)).await;
         }
-        let other = etcd.backend();
-        other.extend(&claim).await.unwrap();
-        other.close().await;
+        let (old, new) = (lease_of(&etcd, &claim).await, etcd.plain.lease_client().grant(600, None).await.unwrap());
+        let to_new = PutOptions::new().with_lease(new.id()).with_ignore_value();
+        etcd.plain.kv_client().put(format!("lock/a/{}", claim.owner), "", Some(to_new)).await.unwrap();
+        etcd.plain.lease_client().revoke(old).await.unwrap();
     };
     let (extension, ()) = tokio::join!(slow.extend(&claim), move_and_revoke);
     assert_ne!(extension.unwrap(), Extension::Lost);
