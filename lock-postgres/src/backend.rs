@@ -153,6 +153,11 @@ impl Backend for PostgresBackend {
         self.dispatcher.server().is_none()
     }
 
+    fn can_pipeline_hand_off(&self) -> bool {
+        // A batch keeps the order of the operations on one lock.
+        true
+    }
+
     fn server_addresses(&self) -> Vec<String> {
         self.dialer.config.endpoints.iter().map(ToString::to_string).collect()
     }

@@ -225,6 +225,12 @@ impl Backend for RedisBackend {
         true
     }
 
+    fn can_pipeline_hand_off(&self) -> bool {
+        // With `replicas`, grants have their own connection. A proxy may use several connections to one server.
+        let config = &self.router.dialer().config;
+        config.replicas == 0 && !config.is_proxied
+    }
+
     fn shard(&self, name: &LockName) -> Option<usize> {
         self.router.shard(name)
     }

@@ -202,6 +202,11 @@ impl<I: Instance> Backend for RedlockBackend<I> {
         self.servers.needs_connection()
     }
 
+    fn can_pipeline_hand_off(&self) -> bool {
+        // Both calls use the same connection to each server.
+        true
+    }
+
     fn server_addresses(&self) -> Vec<String> {
         self.servers.instances.iter().map(ToString::to_string).collect()
     }

@@ -159,6 +159,11 @@ impl Backend for ZooKeeperBackend {
         self.sessions.is_empty()
     }
 
+    fn can_pipeline_hand_off(&self) -> bool {
+        // A server handles the requests of a session in order.
+        true
+    }
+
     fn server_addresses(&self) -> Vec<String> {
         self.sessions.ensemble.servers.iter().map(ToString::to_string).collect()
     }

@@ -113,6 +113,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
         (**self).has_independent_watches()
     }
 
+    fn can_pipeline_hand_off(&self) -> bool {
+        (**self).can_pipeline_hand_off()
+    }
+
     fn shard(&self, name: &LockName) -> Option<usize> {
         (**self).shard(name)
     }

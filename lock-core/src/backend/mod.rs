@@ -347,6 +347,16 @@ pub trait Backend: fmt::Debug + Send + Sync + 'static {
         false
     }
 
+    /// Returns whether an acquire that starts just after a release of the same lock normally runs after that release on
+    /// the service. The client then sends its next waiter's acquire without waiting for the release's response. If the
+    /// calls do change places, the acquire is refused, which only costs time.
+    ///
+    /// The default does not forward to the wrapped backend, since a wrapper may delay a release.
+    #[doc(hidden)]
+    fn can_pipeline_hand_off(&self) -> bool {
+        false
+    }
+
     /// Returns the index of the shard that stores the lock, if the service has shards and the backend knows it without
     /// a request. The client limits the calls for each shard separately. A wrong index affects only that limit.
     #[doc(hidden)]

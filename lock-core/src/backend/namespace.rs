@@ -174,6 +174,10 @@ impl Backend for Namespaced {
         self.backend.has_independent_watches()
     }
 
+    fn can_pipeline_hand_off(&self) -> bool {
+        self.backend.can_pipeline_hand_off()
+    }
+
     fn shard(&self, name: &LockName) -> Option<usize> {
         self.backend.shard(&self.stored_name(name).ok()?)
     }

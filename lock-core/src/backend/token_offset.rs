@@ -146,6 +146,10 @@ impl Backend for OffsetTokens {
     fn has_independent_watches(&self) -> bool {
         self.backend.has_independent_watches()
     }
+
+    fn can_pipeline_hand_off(&self) -> bool {
+        self.backend.can_pipeline_hand_off()
+    }
 }
 
 #[cfg(test)]

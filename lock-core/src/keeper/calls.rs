@@ -52,6 +52,13 @@ pub(super) async fn send(
     Event::AcquireResponse(response)
 }
 
+/// Returns whether the next waiter's acquire would reach the service behind a release that starts now. With a ticket
+/// or a takeover delay, other requests come before that release.
+pub(super) fn can_pipeline_hand_off(context: &ClientContext, bearer: Option<&Bearer>) -> bool {
+    let is_one_request = bearer.is_none() && context.settings.capabilities.takeover_delay.is_none();
+    is_one_request && context.service.backend.can_pipeline_hand_off()
+}
+
 /// Performs an extension, and returns its response as an event. Each request of the backend waits for at least
 /// `min_timeout`.
 pub(super) async fn extend(

@@ -163,6 +163,9 @@ impl Keeper {
                     let ttl = bearer.detached_ttl(&claim);
                     lifecycle.remote.raise_expiry(context.clock.now(), &context.settings.capabilities, ttl);
                 }
+                if is_first_release && calls::can_pipeline_hand_off(&context, bearer.as_deref()) {
+                    driver.ticket.pipeline_hand_off();
+                }
                 let request = calls::send(&context, &metrics, *operation, claim, lease, bearer.as_deref());
                 call.set(CallScope::of(&timeout.progress).run(request).fuse());
             }

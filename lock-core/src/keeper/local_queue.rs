@@ -15,6 +15,10 @@ use crate::{Error, Lease, LeaseState, LockName, Mode};
 /// writers, they would also get only one grant between two turns of the writers.
 const FRONT_READERS: usize = 16;
 
+/// One in this many hand-offs of a lock is not [pipelined](QueueTicket::pipeline_hand_off). The lock is then free for a
+/// round trip, which is the chance for a client that is not in the service's queue.
+const HAND_OFFS_PER_GAP: u8 = 8;
+
 /// The claims of one client, in a queue for each name. Only the front of a queue sends requests. The front is the first
 /// waiter. If that waiter is a reader, the front also includes the readers directly behind it.
 ///
@@ -35,12 +39,16 @@ struct Queue {
     waiting: Waiters,
     /// The error of the last request from the queue's front, if that request has failed.
     outage: Option<Error>,
+    /// How many writers have released the lock since the last gap.
+    hand_offs: u8,
 }
 
 /// The exclusive holder.
 struct Writer {
     ticket: u64,
     lease: Arc<Lease>,
+    /// Becomes `false` when the next waiter may send its request behind this holder's release.
+    blocks_waiters: bool,
 }
 
 impl Queue {
@@ -53,7 +61,8 @@ impl Queue {
     /// Returns the waiters that may send requests. A waiting writer sends requests even while readers of this client
     /// hold the lock, since its requests have to block new readers of other clients.
     fn front(&self) -> impl Iterator<Item = &Waiter> {
-        let head = if self.writer.is_none() { self.waiting.head.as_ref() } else { None };
+        let is_blocked = self.writer.as_ref().is_some_and(|writer| writer.blocks_waiters);
+        let head = if is_blocked { None } else { self.waiting.head.as_ref() };
         let max_followers = if head.is_some_and(|head| head.mode == Mode::Shared) { FRONT_READERS - 1 } else { 0 };
         let readers = self.waiting.others.values().take(max_followers).take_while(|waiter| waiter.mode == Mode::Shared);
         head.into_iter().chain(readers)
@@ -222,7 +231,7 @@ impl QueueTicket {
         queue.waiting.remove(self.number);
         queue.outage = None;
         match self.mode {
-            Mode::Exclusive => queue.writer = Some(Writer { ticket: self.number, lease }),
+            Mode::Exclusive => queue.writer = Some(Writer { ticket: self.number, lease, blocks_waiters: true }),
             Mode::Shared => {
                 queue.readers.insert(self.number, lease);
                 queue.wake_front();
@@ -238,6 +247,18 @@ impl QueueTicket {
             Some(writer) if writer.ticket == self.number => Some(Arc::clone(&writer.lease)),
             _ => queue.readers.get(&self.number).cloned(),
         }
+    }
+
+    /// Lets the next waiter send its request before this writer's release has a response. Call this just before the
+    /// release is sent, without yielding in between. The waiter then runs before any task that the backend wakes, so
+    /// the backend can combine both requests.
+    pub(super) fn pipeline_hand_off(&self) {
+        let mut names = lock(&self.queues.by_name);
+        let Some(queue) = names.get_mut(&self.name) else { return };
+        let Some(writer) = queue.writer.as_mut().filter(|writer| writer.ticket == self.number) else { return };
+        queue.hand_offs = (queue.hand_offs + 1) % HAND_OFFS_PER_GAP;
+        writer.blocks_waiters = queue.hand_offs == 0;
+        queue.front().for_each(|waiter| waiter.signal.notify_directly());
     }
 
     /// Leaves the queue, so that the next waiter can send requests. If a holder leaves because its last request has

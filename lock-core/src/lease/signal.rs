@@ -1,6 +1,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use futures_util::task::AtomicWaker;
 
@@ -21,12 +21,24 @@ impl Signal {
     }
 
     pub(crate) fn notify(&self) {
+        if let Some(keeper) = self.set() {
+            self.inbox.wake(keeper);
+        }
+    }
+
+    /// Like [`notify`](Self::notify), for another keeper to call. It bypasses the inbox, so the woken keeper runs
+    /// before the tasks that the caller wakes later.
+    pub(crate) fn notify_directly(&self) {
+        if let Some(keeper) = self.set() {
+            keeper.wake();
+        }
+    }
+
+    fn set(&self) -> Option<Waker> {
         // This must be a swap, and not a store. After two concurrent calls, the keeper must see the changes that both
         // callers made, and a store would guarantee that only for the later caller.
         self.is_set.swap(true, Ordering::AcqRel);
-        if let Some(keeper) = self.keeper.take() {
-            self.inbox.wake(keeper);
-        }
+        self.keeper.take()
     }
 
     pub(crate) fn poll(&self, cx: &Context<'_>) -> Poll<()> {

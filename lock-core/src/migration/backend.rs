@@ -160,6 +160,11 @@ impl Backend for MigrationBackend {
         self.services.unresponsive()
     }
 
+    fn can_pipeline_hand_off(&self) -> bool {
+        // A release and an acquire each take several requests.
+        false
+    }
+
     fn has_independent_watches(&self) -> bool {
         self.services.both().iter().all(|service| service.backend.has_independent_watches())
     }

@@ -173,6 +173,7 @@ fn a_layer_has_the_connections_of_its_backend() {
 async fn no_default_bypasses_the_acquire_the_checks_or_the_limits_of_a_wrapper() {
     let backend = Arc::new(Wrapper(Arc::new(Recorder { has_independent_watches: true, ..Recorder::default() })));
     assert!(backend.wrapped_backend().unwrap().has_independent_watches() && !backend.has_independent_watches());
+    assert!(backend.wrapped_backend().unwrap().can_pipeline_hand_off() && !backend.can_pipeline_hand_off());
     assert_eq!(backend.quick_preflight(TTL).await[0].found, "full 30s");
     let error = LockClient::new(backend).lock("a").shared().try_acquire().await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unsupported);

@@ -10,6 +10,7 @@ mod draining;
 mod extending;
 mod finishing;
 mod futures;
+mod hand_offs;
 mod health;
 mod holding;
 mod layers;

@@ -150,4 +150,8 @@ impl Backend for Recorder {
     fn has_independent_watches(&self) -> bool {
         self.has_independent_watches
     }
+
+    fn can_pipeline_hand_off(&self) -> bool {
+        true
+    }
 }

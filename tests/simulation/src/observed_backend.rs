@@ -176,6 +176,10 @@ impl Backend for ObservedBackend {
     fn has_independent_watches(&self) -> bool {
         self.backend.has_independent_watches()
     }
+
+    fn can_pipeline_hand_off(&self) -> bool {
+        self.backend.can_pipeline_hand_off()
+    }
 }
 
 impl fmt::Debug for ObservedBackend {

@@ -177,4 +177,8 @@ impl Backend for Instance {
     fn has_independent_watches(&self) -> bool {
         self.backend.has_independent_watches()
     }
+
+    fn can_pipeline_hand_off(&self) -> bool {
+        self.backend.can_pipeline_hand_off()
+    }
 }
