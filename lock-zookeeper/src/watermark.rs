@@ -34,9 +34,7 @@ pub(crate) async fn raise(sessions: &SessionPool, root: &str, name: &LockName, t
         match write(session, &path, data.as_bytes(), version).await? {
             WriteOutcome::Written => return Ok(to),
             WriteOutcome::Conflict => {}
-            WriteOutcome::Missing => {
-                session.create_container(root).await?;
-            }
+            WriteOutcome::Missing => session.create_ancestors(&path).await?,
         }
     }
 }

@@ -84,14 +84,19 @@ impl Acquirer {
     /// Creates the claim's znode, and tries to acquire the lock with it. A claim that may not queue gets a znode only
     /// if a listing shows no conflicting claim.
     ///
-    /// Returns `None` if the caller has to retry, because the lock's znode was missing, or because the claim's znode
-    /// was deleted just after its creation.
+    /// Returns `None` if the caller has to retry, because an ancestor of the lock's znode was missing, or because the
+    /// claim's znode was deleted just after its creation.
     async fn try_join(&self, queue: &Queue<'_>, claim: &Claim) -> Result<Option<Attempt>> {
         if !claim.may_queue && is_contended(queue, claim).await? {
             return Ok(Some(Attempt::Contended(Contention::new())));
         }
-        let Some(written) = queue.enqueue(claim).await? else {
-            self.containers.create(queue.session, &queue.path).await?;
+        // A claim has a token to exceed if its client has acquired the lock recently. The lock then probably has a znode.
+        let mut written = if claim.above.is_some() { queue.enqueue(claim).await? } else { None };
+        if written.is_none() {
+            written = self.containers.create(queue, claim).await?;
+        }
+        let Some(written) = written else {
+            queue.session.create_ancestors(&queue.path).await?;
             return Ok(None);
         };
         let own = written.znode.clone();

@@ -9,19 +9,24 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures_util::{StreamExt, stream};
-use lock_core::Result;
 use lock_core::internal::lock;
+use lock_core::{Claim, Result};
 
+use crate::protocol::queue::{Creation, Queue, Written};
 use crate::session::Session;
 
-/// How many znodes are kept for reuse. Acquiring a lock that has no znode takes two more round trips.
+/// How many znodes are kept for reuse. If a client finds the znode of a lock that it has used missing, it needs up to
+/// two more round trips.
 const KEPT: usize = 512;
 
-/// How many existing znodes are checked for deletion whenever a new one is created. Some of the checked znodes are
-/// still in use, so the ratio has to exceed 1 for deletion to outpace creation.
-const SWEEP_RATIO: usize = 2;
+/// A client checks its znodes once per this many creations, so that few acquires have to wait for those requests.
+const CREATIONS_PER_SWEEP: usize = 32;
+
+/// How many znodes such a sweep checks. Some of them are still in use, so it has to check more than were created.
+const CHECKS_PER_SWEEP: usize = 2 * CREATIONS_PER_SWEEP;
 
 const CONCURRENT_SWEEPS: usize = 64;
 
@@ -30,6 +35,7 @@ const CONCURRENT_SWEEPS: usize = 64;
 pub(crate) struct Containers {
     /// In the order in which they will be checked.
     created: Mutex<VecDeque<Container>>,
+    creations: AtomicUsize,
 }
 
 struct Container {
@@ -39,16 +45,18 @@ struct Container {
 }
 
 impl Containers {
-    /// Creates the znode of a lock, unless it exists.
-    pub(crate) async fn create(&self, session: &Session, path: &str) -> Result<()> {
-        let checks = if lock(&self.created).len() > KEPT { SWEEP_RATIO } else { 0 };
+    /// Like [`Queue::create_and_enqueue`], and remembers the lock's znode if this call creates it.
+    pub(super) async fn create(&self, queue: &Queue<'_>, claim: &Claim) -> Result<Option<Written>> {
+        let is_due = self.creations.fetch_add(1, Ordering::Relaxed).is_multiple_of(CREATIONS_PER_SWEEP);
+        let checks = if is_due && lock(&self.created).len() > KEPT { CHECKS_PER_SWEEP } else { 0 };
         let create = async {
-            if let Some(czxid) = session.create_container(path).await? {
-                lock(&self.created).push_back(Container { path: path.to_owned(), czxid });
+            let Some(Creation { written, container }) = queue.create_and_enqueue(claim).await? else { return Ok(None) };
+            if let Some(czxid) = container {
+                lock(&self.created).push_back(Container { path: queue.path.clone(), czxid });
             }
-            Ok(())
+            Ok(Some(written))
         };
-        let (result, ()) = tokio::join!(create, self.sweep(session, checks));
+        let (result, ()) = tokio::join!(create, self.sweep(queue.session, checks));
         result
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use lock_core::{About, BootTime, Claim, Error, ErrorKind, LockName, Result};
-use zookeeper_client::CreateMode;
+use zookeeper_client::{CreateMode, Error as ClientError};
 
 use crate::protocol::znode_names::{ClaimNames, ClaimZnode, by_sequence, claim_prefix, lock_path};
 use crate::session::{Retry, Session};
@@ -41,6 +41,13 @@ pub(super) struct Written {
     pub(super) children: Option<Vec<String>>,
 }
 
+/// The result of [`Queue::create_and_enqueue`].
+pub(super) struct Creation {
+    pub(super) written: Written,
+    /// The `czxid` of the lock's znode, if this call has created it.
+    pub(super) container: Option<i64>,
+}
+
 impl<'a> Queue<'a> {
     pub(crate) fn new(session: &'a Session, root: &str, name: &'a LockName) -> Self {
         Self { session, name, path: lock_path(root, name) }
@@ -67,6 +74,41 @@ impl<'a> Queue<'a> {
             Ok(Written { znode, sent, children: children.await.ok() })
         });
         written.await
+    }
+
+    /// Creates the lock's znode unless it exists, and then a znode at the end of the queue. Returns `None` if the lock
+    /// still has no znode, because an ancestor is missing or another client has deleted it.
+    ///
+    /// The two requests must not be one transaction. The client crate would send the second as `create2`, and a
+    /// follower without the fix for ZOOKEEPER-4026 silently skips that part of a newer leader's transaction. It would
+    /// then show an empty queue, and let another client acquire the lock.
+    pub(super) async fn create_and_enqueue(&self, claim: &Claim) -> Result<Option<Creation>> {
+        let prefix = &claim_prefix(claim.owner, claim.mode);
+        let path = &self.child_path(prefix);
+        let acls = self.session.acls;
+        let creation = self.session.request(Retry::No, |connection| async move {
+            let sent = self.session.clock.now();
+            let data = claim.about.to_string();
+            let container = connection.client.create(&self.path, &[], &CreateMode::Container.with_acls(acls));
+            let child =
+                connection.client.create(path, data.as_bytes(), &CreateMode::EphemeralSequential.with_acls(acls));
+            let container = container.await;
+            // The first error matters only if the znode is missing. A user needs no permission to create one that exists.
+            let (stat, number) = match (child.await, &container) {
+                (Err(ClientError::NoNode), Err(error)) if *error != ClientError::NodeExists => {
+                    return Err(error.clone());
+                }
+                (child, _) => child?,
+            };
+            self.session.record_write(sent);
+            let container = container.ok().map(|(stat, _)| stat.czxid);
+            let name = format!("{prefix}{number}");
+            // The first child that a new znode has ever had needs no listing.
+            let children = if container.is_some() && number.into_i64() == 0 { Some(vec![name.clone()]) } else { None };
+            let znode = ClaimZnode { session_id: self.session.id, czxid: stat.czxid, name };
+            Ok(Creation { written: Written { znode, sent, children }, container })
+        });
+        creation.await
     }
 
     /// Rewrites a claim's znode. Returns `None` if the znode no longer exists.

@@ -56,12 +56,6 @@ pub(crate) enum Retry {
     No,
 }
 
-/// The result of creating a znode whose parent exists.
-enum Creation {
-    Created { czxid: i64 },
-    AlreadyExists,
-}
-
 impl Session {
     pub(crate) fn new(connection: Connection, ensemble: &Arc<Ensemble>, dialer: &Dialer) -> Self {
         let id = connection.client.session_id().0;
@@ -186,30 +180,25 @@ impl Session {
         }
     }
 
-    /// Creates a container znode and its ancestors. Returns its `czxid` if this call created it.
-    pub(crate) async fn create_container(&self, path: &str) -> Result<Option<i64>> {
+    /// Creates the missing ancestors of a znode, as containers.
+    pub(crate) async fn create_ancestors(&self, path: &str) -> Result<()> {
         let options = &CreateMode::Container.with_acls(self.acls);
-        // A stack, with `path` at the bottom and its missing ancestors above it.
-        let mut missing = vec![path];
+        // A stack, with the parent of `path` at the bottom and its missing ancestors above it.
+        let mut missing = Vec::from_iter(parent(path));
         while let Some(next) = missing.pop() {
             let created = self.request(Retry::Yes, |connection| async move {
                 match connection.client.create(next, &[], options).await {
-                    Ok((stat, _)) => Ok(Creation::Created { czxid: stat.czxid }),
-                    Err(ClientError::NodeExists) => Ok(Creation::AlreadyExists),
+                    Ok(_) | Err(ClientError::NodeExists) => Ok(()),
                     Err(error) => Err(error),
                 }
             });
-            match created.await? {
-                Some(Creation::Created { czxid }) if next == path => return Ok(Some(czxid)),
-                Some(_) => {}
-                // The parent is missing: create it first, and then retry.
-                None => match next.rsplit_once('/') {
-                    Some((parent, _)) if !parent.is_empty() => missing.extend([next, parent]),
-                    _ => break,
-                },
+            let has_parent = created.await?.is_some();
+            if !has_parent {
+                let Some(parent) = parent(next) else { break };
+                missing.extend([next, parent]);
             }
         }
-        Ok(None)
+        Ok(())
     }
 
     /// Lists a znode's children. The server may lag behind the others, but not behind this session's earlier requests.
@@ -243,6 +232,11 @@ impl Session {
     fn request_timeout(&self) -> Duration {
         self.reconnector.ensemble.timeouts.request()
     }
+}
+
+/// Returns `None` if the parent is `/`.
+fn parent(path: &str) -> Option<&str> {
+    path.rsplit_once('/').map(|(parent, _)| parent).filter(|parent| !parent.is_empty())
 }
 
 impl fmt::Debug for Session {

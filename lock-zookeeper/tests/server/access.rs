@@ -3,6 +3,7 @@
 use lock_core::{Backend, ErrorKind, Extension};
 use lock_lab::{USUAL_TTL, acquires, is_refused, refusal};
 use lock_matrix::{Certificate, Deployment, Kind, Options, PASSWORD};
+use zookeeper_client::{Acls, CreateMode};
 
 use crate::support::{Ensemble, claim, from_url};
 
@@ -35,6 +36,15 @@ pub(crate) async fn clients_with_the_same_credentials_share_locks() {
         let name = claim(&format!("job of {login}")).name;
         assert_eq!(from_url(&format!("zookeeper://{login}{address}/open")).raise_watermark(&name, 7).await.unwrap(), 7);
     }
+}
+
+pub(crate) async fn a_user_who_may_not_create_locks_acquires_those_that_exist() {
+    let ensemble = Ensemble::start().await;
+    ensemble.plain.mkdir("/lock/prepared", &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.unwrap();
+    ensemble.plain.set_acl("/lock", &Acls::anyone_read(), None).await.unwrap();
+    let client = ensemble.client();
+    client.lock("prepared").acquire().await.unwrap().finish().await.unwrap();
+    assert_eq!(client.lock("other").acquire().await.unwrap_err().kind(), ErrorKind::Denied);
 }
 
 async fn sasl_server() -> Deployment {

@@ -74,10 +74,24 @@ async fn throttle(server: SocketAddr, remaining: Arc<AtomicUsize>) -> SocketAddr
     address
 }
 
+pub(crate) async fn a_new_name_needs_no_listing() {
+    let ensemble = Ensemble::start().await;
+    let remaining = Arc::new(AtomicUsize::new(usize::MAX));
+    let backend = backend([throttle(ensemble.servers[0].address(), Arc::clone(&remaining)).await]);
+    let grant = acquires(&backend, &mut claim("a")).await;
+    assert_eq!(remaining.load(Ordering::SeqCst), usize::MAX);
+    let holder = ensemble.backend().inspect(&claim("a").name).await.unwrap().unwrap();
+    assert_eq!(holder.token, Some(grant.token));
+}
+
 pub(crate) async fn a_throttled_listing_is_retried_or_reports_a_possible_effect() {
     let ensemble = Ensemble::start().await;
     let remaining = Arc::new(AtomicUsize::new(usize::MAX));
     let backend = backend([throttle(ensemble.servers[0].address(), Arc::clone(&remaining)).await]);
+    // An acquire lists the queue only if the lock has a znode.
+    for path in ["/lock/a", "/lock/b"] {
+        ensemble.plain.mkdir(path, &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.unwrap();
+    }
     let mut first = claim("a");
     let error = backend.try_acquire(&first).await.unwrap_err();
     assert!(!error.had_no_effect() && error.to_string().contains("throttled"), "{error}");
