@@ -124,7 +124,7 @@ impl Backend for EtcdBackend {
         if claim.is_health_check() {
             return pending().await;
         }
-        watch::watch(&self.store, claim, what).await;
+        watch::watch(&self.store, &self.leases, claim, what).await;
     }
 
     async fn watch_holder(&self, name: &LockName, seen: Option<&Holder>) {

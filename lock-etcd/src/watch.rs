@@ -7,24 +7,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::Backoff;
-use lock_core::{Claim, Holder, LockName, Result, Watching};
+use lock_core::{Claim, Holder, LockName, Mode, Result, Watching};
 use tokio::time::sleep;
 
 use crate::connection::Connection;
 use crate::connection::watch_multiplexer::Event;
+use crate::lease::{First, Freshness, Leases};
 use crate::protocol::ClaimState;
-use crate::queue::{self, Predecessor};
+use crate::queue::{self, Blocker, FEW, Predecessor, Snapshot};
 use crate::store::Store;
 
 /// The range of the backoff between attempts to create a watch. The first retry is immediate.
 const MIN_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
-pub(crate) async fn watch(store: &Store, claim: &Claim, what: Watching) {
+pub(crate) async fn watch(store: &Store, leases: &Leases, claim: &Claim, what: Watching) {
     retry(store, &store.keys.claim(claim), |connection| async move {
         match what {
             Watching::Grant => watch_grant(store, &connection, claim).await,
-            _ => Box::pin(watch_turn(store, &connection, claim)).await,
+            _ => Box::pin(watch_turn(store, leases, &connection, claim)).await,
         }
     })
     .await;
@@ -81,14 +82,61 @@ async fn watch_grant(store: &Store, connection: &Connection, claim: &Claim) -> R
     Ok(())
 }
 
-/// Watches the claim's own key and its predecessor. A watch on the whole queue would wake every waiter whenever one
-/// leaves.
-///
-/// This function also returns if the predecessor leaves the queue without having held the lock. The claim may or may
-/// not be first after that. Only a read can show which, and the claim's next request includes that read.
-async fn watch_turn(store: &Store, connection: &Connection, claim: &Claim) -> Result<()> {
+/// Waits until the claim is first in the queue, or its next request has to find out what else it waits for.
+async fn watch_turn(store: &Store, leases: &Leases, connection: &Connection, claim: &Claim) -> Result<()> {
     let Some(place) = &claim.place else { return watch_until_free(store, connection, claim).await };
-    let Some((_, Some(predecessor))) = ClaimState::from_place(place) else { return Ok(()) };
+    let Some((state, Some(blocker))) = ClaimState::from_place(place) else { return Ok(()) };
+    if let Blocker::Key(predecessor) = blocker {
+        watch_predecessor(store, connection, claim, &predecessor).await?;
+        // If the lease needs a renewal, the next request makes it while the last keys ahead still hold the lock.
+        if claim.mode == Mode::Shared || leases.pool.freshness(state.lease) != Freshness::Recent {
+            return Ok(());
+        }
+    }
+    let read_at = leases.pool.clock.now();
+    if becomes_first(store, connection, claim, state.created).await? {
+        leases.pool.record_first(state.lease, First { created: state.created, read_at });
+    }
+    Ok(())
+}
+
+/// Waits until all keys ahead of the claim's key are deleted, and returns `true`. Returns `false` if the claim's own
+/// key is deleted, if more than [`FEW`] keys are ahead, or if the watch ends.
+///
+/// All deletions come from one watch, and so arrive in order. With a watch for each key, the deletion of the claim's
+/// own key could arrive after that of the last key ahead, even if one request has deleted both.
+async fn becomes_first(store: &Store, connection: &Connection, claim: &Claim, created: i64) -> Result<bool> {
+    let prefix = store.keys.queue(&claim.name);
+    let own_key = store.keys.claim(claim);
+    let mut deletions = connection.watches.watch_deletions(prefix.clone()).await?;
+    // This read is linearizable, so it includes every change from before the watch was created.
+    let Snapshot { mut entries, revision } = queue::read_up_to(store, &claim.name, created).await?;
+    let has_key = entries.pop().is_some_and(|own| own.revision == created && own.owner == claim.owner.to_string());
+    if !has_key || entries.len() > FEW {
+        return Ok(false);
+    }
+
+    let mut ahead = Vec::from_iter(entries.iter().map(|entry| format!("{prefix}{}", entry.owner)));
+    while !ahead.is_empty() {
+        let Some(batch) = deletions.next().await else { return Ok(false) };
+        // An earlier deletion is of a key that the read did not find, or that was created again before the read.
+        for deletion in batch.iter().filter(|deletion| deletion.revision > revision) {
+            if deletion.key == own_key.as_bytes() {
+                return Ok(false);
+            }
+            ahead.retain(|key| key.as_bytes() != deletion.key);
+        }
+    }
+    Ok(true)
+}
+
+/// Waits until the claim's own key or its predecessor may have been deleted.
+async fn watch_predecessor(
+    store: &Store,
+    connection: &Connection,
+    claim: &Claim,
+    predecessor: &Predecessor,
+) -> Result<()> {
     let keys = [store.keys.claim(claim), store.keys.queue(&claim.name) + &predecessor.owner];
     let [own_key, predecessor_key] = &keys;
     let watches = &connection.watches;

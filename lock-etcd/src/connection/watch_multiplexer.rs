@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use etcd_client::{WatchClient, WatchFilterType, WatchOptions, WatchResponse};
+use etcd_client::{EventType, WatchClient, WatchFilterType, WatchOptions, WatchResponse};
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, Result};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -16,6 +16,9 @@ use crate::error::message;
 /// How many holders set up their watches concurrently. With a higher limit, these setups would delay extensions on a
 /// busy cluster.
 const CONCURRENT_SETUPS: usize = 16;
+
+/// How many responses of a watch for [`Deletions`] may be unread. The next one ends the watch.
+const MAX_UNREAD: usize = 64;
 
 pub(crate) struct WatchMultiplexer {
     client: WatchClient,
@@ -35,7 +38,7 @@ struct Stream {
 /// The watches of one stream.
 #[derive(Default)]
 struct Table {
-    by_id: BTreeMap<i64, watch::Sender<State>>,
+    by_id: BTreeMap<i64, Watcher>,
     /// The ID to request for the next watch.
     ///
     /// grpc-proxy ignores the requested ID, and numbers the accepted watches of a stream from 0. It also confirms them
@@ -44,6 +47,11 @@ struct Table {
     next_id: i64,
     /// Why the stream accepts no new watches.
     rejection: Option<String>,
+}
+
+struct Watcher {
+    state: watch::Sender<State>,
+    deletions: Option<mpsc::Sender<Vec<Deletion>>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +69,19 @@ pub(crate) enum Event {
     Deletion(String),
     /// A write to any key with this prefix.
     PutUnder(String),
+    /// The deletion of any key with this prefix. Each one is also sent to the channel.
+    DeletionUnder(String, mpsc::Sender<Vec<Deletion>>),
+}
+
+pub(crate) struct Deletion {
+    pub(crate) key: Vec<u8>,
+    pub(crate) revision: i64,
+}
+
+/// A watch that reports each deletion under a prefix. Dropping this value cancels the watch.
+pub(crate) struct Deletions {
+    batches: mpsc::Receiver<Vec<Deletion>>,
+    _watch: WatchedKey,
 }
 
 enum Request {
@@ -97,6 +118,12 @@ impl WatchMultiplexer {
     /// Watches for the deletion of a key, from the moment when this returns. Fails if the watch cannot be created.
     pub(crate) async fn watch(&self, key: &str) -> Result<WatchedKey> {
         self.watch_for(Event::Deletion(key.to_owned())).await
+    }
+
+    /// Like [`watch`](Self::watch), for all keys with this prefix.
+    pub(crate) async fn watch_deletions(&self, prefix: String) -> Result<Deletions> {
+        let (sender, batches) = mpsc::channel(MAX_UNREAD);
+        Ok(Deletions { batches, _watch: self.watch_for(Event::DeletionUnder(prefix, sender)).await? })
     }
 
     /// Like [`watch`](Self::watch), for any event.
@@ -156,7 +183,8 @@ impl Stream {
         let id = table.next_id;
         table.next_id += 1;
         let (sender, state) = watch::channel(State::Requested);
-        table.by_id.insert(id, sender);
+        let deletions = if let Event::DeletionUnder(_, channel) = event { Some(channel.clone()) } else { None };
+        table.by_id.insert(id, Watcher { state: sender, deletions });
         // Send while `table` is still locked, so that the requests are in the order of their IDs.
         let _ = self.requests.send(event.request(id));
         Some(WatchedKey { id, state, stream: self.clone() })
@@ -167,6 +195,16 @@ impl WatchedKey {
     /// Waits for the event. Returns `true` once it has occurred, or `false` if the watch ends first.
     pub(crate) async fn has_occurred(&mut self) -> bool {
         self.state.wait_for(|state| *state == State::Occurred).await.is_ok()
+    }
+}
+
+impl Deletions {
+    /// Returns all deletions that have arrived, in order. A batch has only whole revisions. Returns `None` once the
+    /// watch has ended.
+    pub(crate) async fn next(&mut self) -> Option<Vec<Deletion>> {
+        let mut batches = Vec::new();
+        self.batches.recv_many(&mut batches, MAX_UNREAD).await;
+        if self.batches.is_closed() { None } else { Some(batches.into_iter().flatten().collect()) }
     }
 }
 
@@ -191,12 +229,23 @@ impl Table {
         } else if !response.events().is_empty() {
             // Any event is the awaited one, since the watch's filter makes the server omit the other type.
             self.set_state(id, State::Occurred);
+            self.send_deletions(id, response);
+        }
+    }
+
+    fn send_deletions(&mut self, id: i64, response: &WatchResponse) {
+        let Some(Watcher { deletions: Some(channel), .. }) = self.by_id.get(&id) else { return };
+        let deleted = response.events().iter().filter(|event| event.event_type() == EventType::Delete);
+        let keys = deleted.filter_map(|event| event.kv());
+        let batch = keys.map(|kv| Deletion { key: kv.key().to_vec(), revision: kv.mod_revision() }).collect();
+        if channel.try_send(batch).is_err() {
+            self.by_id.remove(&id);
         }
     }
 
     fn set_state(&self, id: i64, state: State) {
         if let Some(watcher) = self.by_id.get(&id) {
-            watcher.send_replace(state);
+            watcher.state.send_replace(state);
         }
     }
 
@@ -204,7 +253,7 @@ impl Table {
     /// ID, so it could refer to any of them.
     fn reject(&mut self, reason: &str) {
         self.rejection.get_or_insert_with(|| reason.to_owned());
-        self.by_id.retain(|_, watcher| *watcher.borrow() != State::Requested);
+        self.by_id.retain(|_, watcher| *watcher.state.borrow() != State::Requested);
     }
 }
 
@@ -249,6 +298,9 @@ impl Event {
         let (key, options) = match self {
             Self::Deletion(key) => (key, WatchOptions::new().with_filters([WatchFilterType::NoPut])),
             Self::PutUnder(key) => (key, WatchOptions::new().with_prefix().with_filters([WatchFilterType::NoDelete])),
+            Self::DeletionUnder(key, _) => {
+                (key, WatchOptions::new().with_prefix().with_filters([WatchFilterType::NoPut]))
+            }
         };
         Request::Create(key.clone(), options.with_watch_id(id))
     }

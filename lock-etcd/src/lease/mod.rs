@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
-pub(crate) use self::pool::{Freshness, Lease};
+pub(crate) use self::pool::{First, Freshness, Lease};
 use self::pool::{LeasePool, whole_seconds};
 use crate::cluster::{Cluster, HEDGE_DELAY, Response, hedge_delay};
 use crate::connection::Connection;

@@ -18,6 +18,10 @@ const STALE_KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// expiry of other clients' leases.
 const MAX_IDLE: usize = 1024;
 
+/// How long after a read of its key a waiter may acquire without another one. A waiter that was paused for longer may
+/// have been force-released meanwhile. After a longer wait, another round trip matters little.
+const MAX_READ_AGE: Duration = Duration::from_millis(500);
+
 /// The lower bound of `Table::prune_at` after a pruning. A smaller table is not worth pruning again.
 const MIN_PRUNE_AT: usize = 64;
 
@@ -41,7 +45,7 @@ pub(crate) enum Freshness {
 }
 
 pub(crate) struct LeasePool {
-    pub(super) clock: Clock,
+    pub(crate) clock: Clock,
     table: Mutex<Table>,
 }
 
@@ -60,6 +64,15 @@ struct Record {
     owner: Option<OwnerId>,
     /// When the first keep-alive since the last response was sent.
     pending_since: Option<BootTime>,
+    first: Option<First>,
+}
+
+/// A key that a watch has seen become the first in its queue.
+pub(crate) struct First {
+    /// The revision that created the key.
+    pub(crate) created: i64,
+    /// A time before the last read that found the key was sent.
+    pub(crate) read_at: BootTime,
 }
 
 impl LeasePool {
@@ -117,6 +130,16 @@ impl LeasePool {
         }
     }
 
+    pub(crate) fn record_first(&self, lease: Lease, first: First) {
+        lock(&self.table).record_or_insert(lease.id).first = Some(first);
+    }
+
+    /// Returns whether the key that the revision `created` has created is known to be first, and was read recently.
+    pub(crate) fn take_first(&self, lease: Lease, created: i64) -> bool {
+        let first = lock(&self.table).records.get_mut(&lease.id).and_then(|record| record.first.take());
+        first.is_some_and(|first| first.created == created && self.clock.now().since(first.read_at) <= MAX_READ_AGE)
+    }
+
     pub(super) fn take_all(&self) -> VecDeque<Lease> {
         let mut table = lock(&self.table);
         table.prune(self.clock.now());
@@ -165,7 +188,7 @@ impl LeasePool {
 impl Table {
     fn record_or_insert(&mut self, id: i64) -> &mut Record {
         let valid_until = BootTime::from_boot(Duration::ZERO);
-        self.records.entry(id).or_insert(Record { valid_until, owner: None, pending_since: None })
+        self.records.entry(id).or_insert(Record { valid_until, owner: None, pending_since: None, first: None })
     }
 
     fn prune(&mut self, now: BootTime) {

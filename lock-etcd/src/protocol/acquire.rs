@@ -6,7 +6,7 @@ use super::{ClaimState, MAX_TRIES, grant_time, release};
 use crate::cluster::{HEDGE_DELAY, hedge_delay};
 use crate::keys::{Keys, value};
 use crate::lease::{Freshness, Lease, Leases, revoke};
-use crate::queue::{self, Ahead, Predecessor};
+use crate::queue::{self, Ahead, Blocker};
 use crate::store::{Store, TxnOutcome, read_key, reads, unexpected};
 
 pub(crate) async fn acquire(store: &Store, leases: &Leases, claim: &Claim) -> Result<Attempt> {
@@ -64,7 +64,7 @@ impl Acquire<'_> {
             }
             self.in_doubt |= known_state.is_some_and(|state| state.in_doubt);
             let attempt = match known_state.take() {
-                Some(state) if is_waiting && is_first_try => self.recheck(state, Consistency::Serializable).await?,
+                Some(state) if is_waiting && is_first_try => self.continue_waiting(state).await?,
                 Some(state) => self.recheck(state, Consistency::Linearizable).await?,
                 None => {
                     let may_reuse_lease = is_first_try;
@@ -76,6 +76,20 @@ impl Acquire<'_> {
             }
         }
         Err(Error::new(ErrorKind::Unavailable, "the lock's keys or lease changed during every attempt to acquire it"))
+    }
+
+    /// Handles a waiter whose last request has had a response. Returns `None` if its key is missing.
+    async fn continue_waiting(&self, state: ClaimState) -> Result<Option<Attempt>> {
+        let Self { store, leases, claim, .. } = *self;
+        // A claim that its watch has seen become first stays first, since no key can arrive ahead of it. Its key exists
+        // for as long as its lease does, unless it is force-released. So only a renewal would need a request.
+        let is_first = leases.pool.take_first(state.lease, state.created);
+        if !is_first || leases.pool.freshness(state.lease) != Freshness::Recent {
+            return self.recheck(state, Consistency::Serializable).await;
+        }
+        let attempt = self.decide(Ahead::NoConflict, state, Freshness::Recent).await?;
+        grant_time::replace(store, claim, state.created, &claim.about_waiter());
+        Ok(Some(attempt))
     }
 
     /// Checks the position of a claim that already has a key, with a read of `at_least` this consistency. Returns
@@ -203,26 +217,26 @@ impl Acquire<'_> {
     /// Grants the lock if no conflicting claim is ahead of the claim's key.
     async fn decide(&self, ahead: Ahead, state: ClaimState, freshness: Freshness) -> Result<Attempt> {
         let Self { store, leases, claim, .. } = *self;
-        let predecessor = match ahead {
+        let blocker = match ahead {
             Ahead::NoConflict => None,
-            Ahead::Conflict(predecessor) => Some(predecessor),
+            Ahead::Conflict(blocker) => Some(blocker),
             Ahead::OtherData => {
                 let mut entries = queue::read(store, &claim.name).await?.entries;
                 let Some(position) = entries.iter().position(|entry| entry.revision == state.created) else {
                     return Err(Error::new(ErrorKind::Unavailable, "the claim's key was deleted during the acquire"));
                 };
-                Predecessor::among(entries.drain(..position).rev(), claim.mode)
+                Blocker::among(entries.drain(..position).rev(), claim.mode)
             }
         };
 
-        if predecessor.is_none() {
+        if blocker.is_none() {
             let token = FencingToken::new(state.created.unsigned_abs())?;
             token.check_rise(claim.above)?;
             let ttl = if freshness == Freshness::Recent { leases.pool.remaining(state.lease) } else { state.lease.ttl };
             return Ok(Attempt::Granted(Grant::new(token, ttl).with_place(state.to_place(None))));
         }
         if claim.may_queue {
-            return Ok(Attempt::Contended(Contention::new().with_place(state.to_place(predecessor.as_ref()))));
+            return Ok(Attempt::Contended(Contention::new().with_place(state.to_place(blocker.as_ref()))));
         }
         // A claim that may not queue must leave no key behind.
         release::delete(store, leases, claim, state.in_doubt).await?;

@@ -14,13 +14,21 @@ use crate::store::{Store, send_txn};
 pub(super) fn update(store: &Store, claim: &Claim, own: &KeyValue) {
     let Some((_, entry)) = store.keys.entry(own) else { return };
     let Ok(stored) = entry.about.parse::<About>() else { return };
+    replace(store, claim, own.create_revision(), &stored);
+}
+
+/// Like [`update`], for a key that was not read. The revision `created` has created it, and its value has `stored`.
+pub(super) fn replace(store: &Store, claim: &Claim, created: i64, stored: &About) {
     if !stored.is_outdated_by(&claim.about) {
         return;
     }
     let Some(connection) = store.cluster.current_connection() else { return };
+    let key = store.keys.claim(claim);
     // The condition keeps a late request from recreating a released key.
-    let txn = Txn::new()
-        .when([Compare::create_revision(own.key(), CompareOp::Equal, own.create_revision())])
-        .and_then([TxnOp::put(own.key(), value(claim), Some(PutOptions::new().with_ignore_lease()))]);
+    let txn = Txn::new().when([Compare::create_revision(&*key, CompareOp::Equal, created)]).and_then([TxnOp::put(
+        &*key,
+        value(claim),
+        Some(PutOptions::new().with_ignore_lease()),
+    )]);
     tokio::spawn(timeout(store.cluster.dialer.timeouts.request(), send_txn(connection, txn)));
 }

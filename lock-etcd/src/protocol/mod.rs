@@ -13,7 +13,7 @@ use lock_core::{Claim, Error, ErrorKind, Place, Result};
 
 use crate::cluster::hedge_delay;
 use crate::lease::{Lease, Leases, LiveLease, time_to_live};
-use crate::queue::Predecessor;
+use crate::queue::{Blocker, Predecessor};
 use crate::store::{Store, read_key, reads};
 
 /// The maximum number of tries in one call. A call starts over after a concurrent change.
@@ -22,41 +22,45 @@ const MAX_TRIES: usize = 5;
 /// The state of a claim that has a key. The core keeps it between calls, as a [`Place`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ClaimState {
-    lease: Lease,
+    pub(crate) lease: Lease,
     /// The revision that created the key.
-    created: i64,
+    pub(crate) created: i64,
     /// Whether a copy of one of this claim's requests may still reach a member, although another member has already
     /// responded to that request.
     in_doubt: bool,
 }
 
 impl ClaimState {
-    /// Encodes the state as a place. A waiter's place also names its predecessor, so that the waiter's watch does not
+    /// Encodes the state as a place. A waiter's place also names its blocker, so that the waiter's watch does not
     /// have to read the queue.
-    fn to_place(self, predecessor: Option<&Predecessor>) -> Place {
+    fn to_place(self, blocker: Option<&Blocker>) -> Place {
         let Self { lease: Lease { id, ttl }, created, in_doubt } = self;
-        let predecessor = match predecessor {
-            Some(Predecessor { owner, revision }) => format!(" {owner} {revision}"),
+        let blocker = match blocker {
+            Some(Blocker::Key(Predecessor { owner, revision })) => format!(" {owner} {revision}"),
+            Some(Blocker::FewKeys) => " few".to_owned(),
             None => String::new(),
         };
-        Place::new(format!("{id:x} {} {created} {in_doubt}{predecessor}", ttl.as_secs()))
+        Place::new(format!("{id:x} {} {created} {in_doubt}{blocker}", ttl.as_secs()))
     }
 
     fn of(claim: &Claim) -> Option<Self> {
         Self::from_place(claim.place.as_ref()?).map(|(state, _)| state)
     }
 
-    pub(crate) fn from_place(place: &Place) -> Option<(Self, Option<Predecessor>)> {
+    pub(crate) fn from_place(place: &Place) -> Option<(Self, Option<Blocker>)> {
         let mut words = std::str::from_utf8(place.as_bytes()).ok()?.split(' ');
         let id = i64::from_str_radix(words.next()?, 16).ok()?;
         let ttl = Duration::from_secs(words.next()?.parse().ok()?);
         let created = words.next()?.parse().ok()?;
         let in_doubt = words.next()?.parse().ok()?;
-        let predecessor = match words.next() {
-            Some(owner) => Some(Predecessor { owner: owner.to_owned(), revision: words.next()?.parse().ok()? }),
-            None => None,
+        let blocker = match (words.next(), words.next()) {
+            (None, _) => None,
+            (Some("few"), None) => Some(Blocker::FewKeys),
+            (Some(owner), revision) => {
+                Some(Blocker::Key(Predecessor { owner: owner.to_owned(), revision: revision?.parse().ok()? }))
+            }
         };
-        Some((Self { lease: Lease { id, ttl }, created, in_doubt }, predecessor))
+        Some((Self { lease: Lease { id, ttl }, created, in_doubt }, blocker))
     }
 
     /// Reads the state from the cluster, after a request of the claim got no response, or for a detached lock.
@@ -115,8 +119,9 @@ mod tests {
         for in_doubt in [false, true] {
             let lease = Lease { id: 0x694d_81b4, ttl: Duration::from_secs(30) };
             let state = ClaimState { lease, created: 7, in_doubt };
-            for predecessor in [None, Some(Predecessor { owner: "1f".to_owned(), revision: 5 })] {
-                assert_eq!(ClaimState::from_place(&state.to_place(predecessor.as_ref())), Some((state, predecessor)));
+            let key = Blocker::Key(Predecessor { owner: "few".to_owned(), revision: 5 });
+            for blocker in [None, Some(Blocker::FewKeys), Some(key)] {
+                assert_eq!(ClaimState::from_place(&state.to_place(blocker.as_ref())), Some((state, blocker)));
             }
         }
         for place in ["", "x 30", "1f", "1f x", "1f 30 7", "1f 30 7 true 2a"] {

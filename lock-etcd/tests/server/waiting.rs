@@ -107,42 +107,115 @@ async fn retry(backend: &EtcdBackend, claim: &mut Claim) -> bool {
     claim.token.is_some()
 }
 
-pub(crate) async fn a_waiter_in_a_long_queue_reads_once_to_watch_and_once_to_acquire() {
-    static REQUESTS: AtomicUsize = AtomicUsize::new(0);
+/// Queues a waiter behind `ahead` claims, and releases those while it watches. Returns how many reads the watch needs,
+/// and asserts that the acquire needs none.
+async fn requests_behind(ahead: usize, requests: &'static AtomicUsize) -> usize {
     let etcd = Etcd::start().await;
-    let counted = relay(etcd.servers[0].address(), Difference::Delays(".KV/", Duration::ZERO, &REQUESTS)).await;
+    let counted = relay(etcd.servers[0].address(), Difference::Delays(".KV/", Duration::ZERO, requests)).await;
     let backend = EtcdBackend::new(config([counted]));
     let others = etcd.backend();
-    let mut holder = claim("a");
-    acquires(&others, &mut holder).await;
-    let ahead = [holder, enqueue(&others).await, enqueue(&others).await];
+    let mut claims = vec![claim("a")];
+    acquires(&others, &mut claims[0]).await;
+    for _ in 1..ahead {
+        claims.push(enqueue(&others).await);
+    }
     let mut waiter = enqueue(&backend).await;
-    REQUESTS.store(0, Ordering::Relaxed);
+    requests.store(0, Ordering::Relaxed);
+    let started = tokio::time::Instant::now();
     let release_all = async {
-        until(async || REQUESTS.load(Ordering::Relaxed) > 0).await;
-        for claim in &ahead {
+        until(async || requests.load(Ordering::Relaxed) > 0).await;
+        for claim in &claims {
             others.release(claim).await.unwrap();
         }
     };
     soon(async { tokio::join!(backend.watch(&waiter, Watching::Turn), release_all) }).await;
+    let to_watch = requests.swap(0, Ordering::Relaxed);
     assert!(retry(&backend, &mut waiter).await);
-    assert_eq!(REQUESTS.load(Ordering::Relaxed), 2);
+    let to_acquire = requests.load(Ordering::Relaxed);
+    // After a wait of 500 ms, as on an overloaded machine, the waiter has to read again.
+    assert!(to_acquire == 0 || started.elapsed() > Duration::from_millis(500), "{to_acquire} requests to acquire");
+    assert_eq!(others.inspect(&waiter.name).await.unwrap().unwrap().token, waiter.token);
+    to_watch
 }
 
-pub(crate) async fn a_waiter_whose_predecessor_gives_up_waits_for_the_holder() {
+pub(crate) async fn a_waiter_reads_to_watch_and_acquires_without_a_request() {
+    static REQUESTS: AtomicUsize = AtomicUsize::new(0);
+    assert_eq!(requests_behind(3, &REQUESTS).await, 1);
+    assert_eq!(requests_behind(8, &REQUESTS).await, 2);
+}
+
+pub(crate) async fn a_waiter_waits_for_the_holder_whichever_claims_between_give_up() {
+    let etcd = Etcd::start().await;
+    let backend = etcd.backend();
+    for between in [1, 4, 9] {
+        let mut holder = claim("a");
+        acquires(&backend, &mut holder).await;
+        let mut leaving = Vec::new();
+        for _ in 0..between {
+            leaving.push(enqueue(&backend).await);
+        }
+        let mut waiter = enqueue(&backend).await;
+        while let Some(claim) = leaving.pop() {
+            backend.release(&claim).await.unwrap();
+            let _ = timeout(Duration::from_millis(50), backend.watch(&waiter, Watching::Turn)).await;
+            assert!(!retry(&backend, &mut waiter).await);
+        }
+        assert!(timeout(Duration::from_millis(300), backend.watch(&waiter, Watching::Turn)).await.is_err());
+        backend.release(&holder).await.unwrap();
+        soon(backend.watch(&waiter, Watching::Turn)).await;
+        assert!(retry(&backend, &mut waiter).await);
+        backend.release(&waiter).await.unwrap();
+    }
+}
+
+/// `etcdctl del --prefix` deletes the keys in their sort order, so the holder's may be reported before the waiter's.
+pub(crate) async fn a_watching_waiter_is_not_first_if_its_key_is_deleted_with_the_holders() {
+    let etcd = Etcd::start().await;
+    let backend = etcd.backend();
+    let delete_all = async || etcd.plain.kv_client().delete("lock/a/", Some(DeleteOptions::new().with_prefix())).await;
+    for _ in 0..8 {
+        acquires(&backend, &mut claim("a")).await;
+        let mut waiter = enqueue(&backend).await;
+        {
+            let mut watch = backend.watch(&waiter, Watching::Turn);
+            assert!(timeout(Duration::from_millis(100), &mut watch).await.is_err());
+            delete_all().await.unwrap();
+            soon(watch).await;
+        }
+        acquires(&backend, &mut claim("a")).await;
+        assert!(!retry(&backend, &mut waiter).await);
+        delete_all().await.unwrap();
+    }
+}
+
+pub(crate) async fn a_waiter_that_was_force_released_during_a_pause_does_not_acquire() {
     let etcd = Etcd::start().await;
     let backend = etcd.backend();
     let mut holder = claim("a");
     acquires(&backend, &mut holder).await;
-    let predecessor = enqueue(&backend).await;
-    let mut waiter = enqueue(&backend).await;
-    backend.release(&predecessor).await.unwrap();
-    soon(backend.watch(&waiter, Watching::Turn)).await;
-    assert!(!retry(&backend, &mut waiter).await);
-    assert!(timeout(Duration::from_millis(300), backend.watch(&waiter, Watching::Turn)).await.is_err());
+    let mut paused = enqueue(&backend).await;
     backend.release(&holder).await.unwrap();
-    soon(backend.watch(&waiter, Watching::Turn)).await;
-    assert!(retry(&backend, &mut waiter).await);
+    soon(backend.watch(&paused, Watching::Turn)).await;
+    sleep(Duration::from_millis(501)).await;
+    backend.force_release(&paused.name, None).await.unwrap();
+    acquires(&backend, &mut claim("a")).await;
+    assert!(!retry(&backend, &mut paused).await);
+}
+
+pub(crate) async fn a_waiter_that_was_first_before_its_lease_expired_does_not_acquire() {
+    let etcd = Etcd::start().await;
+    let backend = etcd.backend();
+    let mut holder = claim("a");
+    acquires(&backend, &mut holder).await;
+    let mut paused = claim("a");
+    paused.may_queue = true;
+    paused.ttl = Duration::from_secs(2);
+    assert!(!retry(&backend, &mut paused).await);
+    backend.release(&holder).await.unwrap();
+    soon(backend.watch(&paused, Watching::Turn)).await;
+    until(async || etcd.keys("lock/a/").await.is_empty()).await;
+    acquires(&backend, &mut claim("a")).await;
+    assert!(!retry(&backend, &mut paused).await);
 }
 
 pub(crate) async fn a_waiter_whose_key_was_deleted_does_not_acquire_beside_a_later_claim() {
