@@ -1,5 +1,6 @@
 use std::future::pending;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use lock_core::internal::names_after;
@@ -18,7 +19,7 @@ use crate::liveness::life_file;
 use crate::platform::ASSUMPTION;
 use crate::preflight::preflight;
 use crate::storage::watermarks;
-use crate::waiting::Watcher;
+use crate::waiting::{Queues, Watcher};
 
 /// A backend that stores locks in a local directory, for mutual exclusion between the processes of one host.
 ///
@@ -26,6 +27,7 @@ use crate::waiting::Watcher;
 #[derive(Debug)]
 pub struct FileBackend {
     executor: Executor,
+    queues: Arc<Queues>,
     watcher: Watcher,
 }
 
@@ -33,7 +35,8 @@ impl FileBackend {
     /// Creates a backend from `config`. The directory is not opened until the first operation.
     pub fn new(config: FileConfig) -> Self {
         let executor = Executor::new(Locks::new(config));
-        Self { watcher: Watcher::new(executor.clone()), executor }
+        let queues = Arc::default();
+        Self { watcher: Watcher::new(executor.clone(), &queues), queues, executor }
     }
 }
 
@@ -45,6 +48,7 @@ impl Backend for FileBackend {
         capabilities.ttl_change = TtlChange::Any;
         capabilities.fencing = Fencing::Durable;
         capabilities.order = Order::None;
+        capabilities.has_best_effort_order = Queues::KEEPS_ORDER;
         capabilities.wakeup = Watcher::NOTICE;
         capabilities.loss = Watcher::NOTICE;
         capabilities.restart = Restart::TokensNoHolders;
@@ -60,7 +64,8 @@ impl Backend for FileBackend {
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
         let permit = CallPermit::acquire(claim.owner).await;
         let claim = claim.clone();
-        self.executor.run(Some(permit), move |locks| locks.acquire(&claim)).await
+        let queues = Arc::clone(&self.queues);
+        self.executor.run(Some(permit), move |locks| queues.acquire(locks, &claim)).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
@@ -80,6 +85,7 @@ impl Backend for FileBackend {
             call_order::mark_released(claim.owner);
         }
         let permit = CallPermit::acquire(claim.owner).await;
+        self.queues.leave(claim.owner);
         let claim = claim.clone();
         self.executor.run(Some(permit), move |locks| locks.release(&claim)).await
     }

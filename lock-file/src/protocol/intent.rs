@@ -26,6 +26,11 @@ pub(super) fn place() -> Place {
     Place::new("intent")
 }
 
+/// Returns whether an earlier response to the claim has had that [`place`].
+pub(crate) fn was_announced(claim: &Claim) -> bool {
+    claim.place.as_ref().is_some_and(|own| *own == place())
+}
+
 /// Returns a live intent, if any writer has one.
 pub(crate) async fn find<D: Directory>(directory: &D, now: BootTime, here: &ClockId) -> Result<Option<LiveEntry>> {
     let entries = directory.list_entries().await?;
@@ -64,7 +69,7 @@ async fn try_renew<D: Directory>(directory: &D, request: &Request<'_>) -> Result
 
 /// Removes the claim's intent, if it may have one.
 pub(super) async fn withdraw<D: Directory>(directory: &D, claim: &Claim) {
-    if claim.place.is_some() || claim.unsure {
+    if was_announced(claim) || claim.unsure {
         let _ = live_entries::end(directory, Subject::Intent(claim.owner)).await;
     }
 }

@@ -62,7 +62,7 @@ pub(crate) async fn acquire<D: Directory>(directory: &D, request: &Request<'_>) 
             // A waiting writer publishes an intent, which blocks new readers. The response has a place if readers block
             // the writer now, and the claim has one if they did earlier. In both cases, the writer keeps its intent
             // until it is granted the lock.
-            let needs_intent = contention.place.is_some() || request.claim.place.is_some();
+            let needs_intent = contention.place.is_some() || intent::was_announced(request.claim);
             if needs_intent {
                 contention.place = Some(intent::place());
                 intent::renew(directory, request).await;

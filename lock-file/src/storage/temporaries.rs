@@ -23,7 +23,7 @@ use crate::storage::layout::{self, TEMPORARIES};
 use crate::storage::root::{DIRECTORY_FLAGS, Root};
 
 /// The directory with the pipes of waiters.
-const WAITERS: &str = ".waiting";
+pub(crate) const WAITERS: &str = ".waiting";
 
 /// The name of a waiter's pipe contains its creation time in seconds since boot, padded to this many digits.
 pub(crate) const SECONDS_DIGITS: usize = 11;
@@ -100,6 +100,12 @@ impl<'a> Temporaries<'a> {
         let now = Clock::system().now().since_boot().as_secs();
         let offset = if here.is_initial() { None } else { TimeOffset::here(here) };
         Ok(Self { root, fd, path, prefix: format!("{}.", here.boot), now, offset })
+    }
+
+    /// Returns the time on the clock of the initial time namespace, by which all processes order their waiters.
+    #[cfg(not(any(target_os = "macos", fencelock_portable)))]
+    pub(crate) fn now_outside_time_namespaces(&self) -> BootTime {
+        self.offset.unwrap_or_default().convert(Clock::system().now(), TimeOffset::default())
     }
 
     /// Returns `<boot ID>.<seconds>.<random>`, followed by the clock's offset if this process is in a time namespace.

@@ -2,9 +2,10 @@
 //! interface.
 //!
 //! Without polling, a holder would notice a force-release only at its next extension.
+use std::sync::Arc;
 use std::time::Duration;
 
-use lock_core::{Claim, Finding, Holder, LockName, Mode, Notice, Result, Watching};
+use lock_core::{Attempt, Claim, Finding, Holder, LockName, Mode, Notice, OwnerId, Result, Watching};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
@@ -19,6 +20,20 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// watches.
 const SPACING: Duration = Duration::from_millis(5);
 
+/// Waiters do not queue, since they cannot watch each other.
+#[derive(Debug, Default)]
+pub(crate) struct Queues;
+
+impl Queues {
+    pub(crate) const KEEPS_ORDER: bool = false;
+
+    pub(crate) fn acquire(&self, locks: &Locks, claim: &Claim) -> Result<Attempt> {
+        locks.acquire(claim)
+    }
+
+    pub(crate) fn leave(&self, _: OwnerId) {}
+}
+
 #[derive(Debug)]
 pub(crate) struct Watcher {
     executor: Executor,
@@ -28,7 +43,7 @@ pub(crate) struct Watcher {
 impl Watcher {
     pub(crate) const NOTICE: Notice = Notice::Poll;
 
-    pub(crate) fn new(executor: Executor) -> Self {
+    pub(crate) fn new(executor: Executor, _: &Arc<Queues>) -> Self {
         Self { executor, throttle: Mutex::default() }
     }
 

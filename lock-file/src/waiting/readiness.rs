@@ -65,7 +65,7 @@ fn check_in(directory: &LockDirectory<'_>, claim: &Claim, what: Watching, life_f
             }
         }
         // Readers block this writer, and it has no intent yet. Wake it, so that its next request creates one.
-        LockState::Shared(..) if claim.may_queue && claim.place.is_none() => Ok(Readiness::Ready),
+        LockState::Shared(..) if claim.may_queue && !intent::was_announced(claim) => Ok(Readiness::Ready),
         LockState::Shared(_, first_reader) => blocked_by(directory, &first_reader.record, life_file),
         LockState::Free(_) => Ok(Readiness::Ready),
     }

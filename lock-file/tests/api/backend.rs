@@ -1,9 +1,7 @@
 //! The calls of the backend over real files, with a clock that the test sets.
 
 use std::fs;
-use std::future::poll_fn;
-use std::pin::{Pin, pin};
-use std::task::Poll;
+use std::pin::pin;
 use std::time::Duration;
 
 use lock_core::{Attempt, Backend, ErrorKind, Extension, FencingToken, Release, Watching};
@@ -133,61 +131,6 @@ async fn a_waiter_s_watch_returns_when_the_way_is_free() {
     tokio::select! { biased; () = &mut watch => panic!("it is held"), () = extended => {} }
     one.release(&first).await.unwrap();
     watch.await;
-}
-
-type Watch<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
-
-/// Waits until the queue has `places` waiters. None of `watches` may return before that.
-async fn wait_for_queue_length(lab: &Lab, places: usize, watches: &mut [Watch<'_>]) {
-    // A pipe has a temporary name at first, under which it is not in the queue yet.
-    let is_queued = |entry: &fs::DirEntry| entry.file_name().to_string_lossy().starts_with("a.");
-    let queue_length = || match fs::read_dir(lab.path(".waiting")) {
-        Ok(entries) => entries.filter_map(Result::ok).filter(is_queued).count(),
-        Err(_) => 0,
-    };
-    let joined = async {
-        while queue_length() != places {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    };
-    tokio::select! {
-        biased;
-        _ = first_of(watches) => panic!("the lock is held"),
-        () = joined => {}
-    }
-}
-
-/// Returns the index of the first watch that returns. It polls in reverse, so as not to favor the expected order.
-async fn first_of(watches: &mut [Watch<'_>]) -> usize {
-    poll_fn(|context| {
-        let ready = watches.iter_mut().rposition(|watch| watch.as_mut().poll(context).is_ready());
-        ready.map_or(Poll::Pending, Poll::Ready)
-    })
-    .await
-}
-
-#[tokio::test]
-async fn only_the_first_in_the_queue_is_called_and_its_leaving_calls_the_next() {
-    let lab = Lab::new();
-    let holder = lab.backend();
-    let held = claim("a");
-    let backends = [(); 4].map(|()| lab.backend());
-    let waiting = [(); 4].map(|()| claim("a"));
-    granted(holder.try_acquire(&held).await);
-    let mut watches = Vec::new();
-    for (backend, claim) in backends.iter().zip(&waiting) {
-        watches.push(backend.watch(claim, Watching::Turn));
-        wait_for_queue_length(&lab, watches.len(), &mut watches).await;
-    }
-    // A waiter that has given up delays no other.
-    drop(watches.remove(0));
-    wait_for_queue_length(&lab, 3, &mut watches).await;
-    holder.release(&held).await.unwrap();
-    assert_eq!(first_of(&mut watches).await, 0);
-    // That waiter does not acquire the lock, so the next one is woken after a short timeout.
-    drop(watches.remove(0));
-    assert_eq!(first_of(&mut watches).await, 0);
-    granted(backends[2].try_acquire(&waiting[2]).await);
 }
 
 #[tokio::test]

@@ -5,4 +5,5 @@ mod backend;
 mod directory;
 mod lab;
 mod layout;
+mod queue;
 mod shared;

@@ -2,6 +2,7 @@
 //! reports that the process that kept it open has exited.
 
 mod inotify;
+mod place;
 mod queue;
 
 use std::fs::File;
@@ -15,45 +16,22 @@ use ::inotify::Inotify;
 use futures_util::future::OptionFuture;
 use lock_core::{Claim, Error, ErrorKind, FencingToken, Finding, Holder, LockName, Mode, Notice, Result, Watching};
 use tokio::net::unix::pipe;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use self::inotify::{Changes, Subscription};
-use self::queue::QueuePlace;
+pub(crate) use self::queue::Queues;
+use self::queue::TURN;
 use crate::blocking_calls::Locks;
 use crate::executor::Executor;
 use crate::storage::directory_name::directory_name;
 use crate::storage::entry_directory::ENTRIES;
-use crate::storage::root::Root;
-use crate::storage::temporaries::Temporaries;
 use crate::waiting::readiness::{self, LifeFile, Readiness, is_in_group};
-
-/// How long a waiter may take to acquire the lock after leaving the queue. After that, the next waiter assumes that its
-/// predecessor has given up or was killed.
-const HANDOVER_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// How often `wait_for_other_holder` checks whether a lock's directory exists yet. The first acquire creates it.
 const MISSING_DIRECTORY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The minimum time between a reader's checks for a force-release.
 const GROUP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The result of a writer's attempt to join the queue of a lock.
-enum Queuing {
-    /// The writer has no reason to wait.
-    NotBlocked,
-    Joined(QueuePlace),
-    /// No place could be created, so the writer watches the lock directly.
-    NoPlace,
-}
-
-/// Whether another waiter is about to acquire the lock. If so, a watch that finds the lock free gives that waiter time
-/// to acquire it, instead of returning immediately.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Handover {
-    None,
-    /// The previous waiter has just left the queue.
-    ToPredecessor,
-}
 
 /// The result of [`Watcher::check`].
 struct Checked {
@@ -73,14 +51,15 @@ struct Observation {
 #[derive(Debug)]
 pub(crate) struct Watcher {
     executor: Executor,
+    queues: Arc<Queues>,
     changes: Arc<Changes>,
 }
 
 impl Watcher {
     pub(crate) const NOTICE: Notice = Notice::Push;
 
-    pub(crate) fn new(executor: Executor) -> Self {
-        Self { executor, changes: Arc::default() }
+    pub(crate) fn new(executor: Executor, queues: &Arc<Queues>) -> Self {
+        Self { executor, queues: Arc::clone(queues), changes: Arc::default() }
     }
 
     /// Checks how changes are detected on this machine.
@@ -103,47 +82,50 @@ impl Watcher {
     /// Returns when another request for `claim` may get a different result.
     pub(crate) async fn wait(&self, claim: &Claim, what: Watching) -> Result<()> {
         if what != Watching::Turn {
-            return self.watch_lock(claim, what, LifeFile::Skip, Handover::None).await;
+            return self.watch_lock(claim, what, LifeFile::Skip).await;
         }
         if claim.mode != Mode::Shared {
             return self.wait_in_queue(claim).await;
         }
         // Readers do not queue, for two reasons. They can all acquire the lock together, so they should all wake
         // together. And a reader that waits for a writer would block that writer if it were ahead of it in the queue.
-        let permit = queue::reserve_files();
+        let permit = place::reserve_files();
         let life_file = if permit.is_some() { LifeFile::Open } else { LifeFile::Skip };
-        self.watch_lock(claim, what, life_file, Handover::None).await
+        self.watch_lock(claim, what, life_file).await
     }
 
-    /// Waits until a writer is the first in the lock's queue, and then watches the lock.
+    /// Waits for a writer's turn. Only the first two waiters watch the lock, so a release does not wake the others.
     async fn wait_in_queue(&self, claim: &Claim) -> Result<()> {
-        let writer = claim.clone();
-        let place = match self.executor.run(None, move |locks| join_queue_if_blocked(locks, &writer)).await? {
-            Queuing::NotBlocked => return Ok(()),
-            Queuing::NoPlace => return self.watch_lock(claim, Watching::Turn, LifeFile::Skip, Handover::None).await,
-            Queuing::Joined(place) => Arc::new(place),
-        };
-
-        let mut handover = Handover::None;
         loop {
-            let place = Arc::clone(&place);
-            let Some(pipe) = self.executor.run(None, move |locks| predecessor_pipe(locks, &place)).await? else {
-                break;
+            let queues = Arc::clone(&self.queues);
+            let writer = claim.clone();
+            let Some(mut ahead) = self.executor.run(None, move |locks| queues.nearest_pipes(locks, &writer)).await?
+            else {
+                return self.watch_lock(claim, Watching::Turn, LifeFile::Skip).await;
             };
-            closed(Some(pipe)).await;
-            handover = Handover::ToPredecessor;
+            match (ahead.pop(), ahead.pop()) {
+                (None, _) => return self.watch_lock(claim, Watching::Turn, LifeFile::Open).await,
+                (first, None) => tokio::select! {
+                    () = closed(first) => {}
+                    result = self.wait_for_missed_turn(claim) => return result,
+                },
+                (one, other) => tokio::select! {
+                    () = closed(one) => {}
+                    () = closed(other) => {}
+                },
+            }
         }
-        self.watch_lock(claim, Watching::Turn, LifeFile::Open, handover).await
+    }
+
+    /// Returns once the first waiter has had the time to acquire the lock.
+    async fn wait_for_missed_turn(&self, claim: &Claim) -> Result<()> {
+        self.watch_lock(claim, Watching::Turn, LifeFile::Skip).await?;
+        sleep(TURN).await;
+        Ok(())
     }
 
     /// Checks the lock after each event, until the claim is [ready](Readiness::Ready).
-    async fn watch_lock(
-        &self,
-        claim: &Claim,
-        what: Watching,
-        life_file: LifeFile,
-        mut handover: Handover,
-    ) -> Result<()> {
+    async fn watch_lock(&self, claim: &Claim, what: Watching, life_file: LifeFile) -> Result<()> {
         let name = claim.name.clone();
         let changes = Arc::clone(&self.changes);
         let subscription = self.executor.run(None, move |locks| subscribe_to_lock(&changes, locks, &name)).await?;
@@ -163,12 +145,8 @@ impl Watcher {
                     Some(()) = OptionFuture::from(entries.as_mut().map(Subscription::changed)) => {}
                     () = closed(blocker_life_file) => {}
                 },
-                Readiness::Ready if handover == Handover::ToPredecessor => {
-                    let _ = timeout(HANDOVER_TIMEOUT, records.changed()).await;
-                }
                 Readiness::Ready => return Ok(()),
             }
-            handover = Handover::None;
         }
     }
 
@@ -258,28 +236,6 @@ fn subscribe_to_lock(changes: &Changes, locks: &Locks, name: &LockName) -> Resul
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(Error::new(ErrorKind::Unavailable, error.to_string())),
     }
-}
-
-fn join_queue_if_blocked(locks: &Locks, writer: &Claim) -> Result<Queuing> {
-    if let Readiness::Ready = readiness::check(locks, writer, Watching::Turn, LifeFile::Skip)? {
-        return Ok(Queuing::NotBlocked);
-    }
-    match join_queue(locks, &writer.name) {
-        Ok(Some(place)) => Ok(Queuing::Joined(place)),
-        Ok(None) | Err(_) => Ok(Queuing::NoPlace),
-    }
-}
-
-/// Returns a new place at the end of a lock's queue, if one is available.
-fn join_queue(locks: &Locks, name: &LockName) -> Result<Option<QueuePlace>> {
-    let Some(root) = Root::open(&locks.config)? else { return Ok(None) };
-    QueuePlace::join(&Temporaries::open_for_waiters(&root)?, name)
-}
-
-/// Opens the pipe of the waiter ahead of `place`, if there is one.
-fn predecessor_pipe(locks: &Locks, place: &QueuePlace) -> Result<Option<File>> {
-    let Some(root) = Root::open(&locks.config)? else { return Ok(None) };
-    place.predecessor_pipe(&Temporaries::open_for_waiters(&root)?)
 }
 
 fn directory_of(locks: &Locks, name: &LockName) -> PathBuf {

@@ -1,83 +1,152 @@
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+//! Serves the writers that wait for a lock in the order of their arrival.
+//!
+//! A refused writer gets a [`QueuePlace`], and keeps it until it is granted the lock or released. A free lock is
+//! reserved for the first waiter for one [`TURN`]. After that, another writer may acquire it, and removes the places
+//! ahead of its own. So a stopped process delays the others once. Its next request restores its place.
+//!
+//! The queue only refuses, so mutual exclusion does not depend on it, and its errors are ignored. Readers, single
+//! attempts, short waits and writers without a place bypass it.
+use std::collections::HashMap;
+use std::fs::File;
+use std::sync::Mutex;
+use std::time::Duration;
 
-use lock_core::internal::PerProcess;
-use lock_core::{Clock, LockName, Result};
-use nix::fcntl::OFlag;
-use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use lock_core::internal::lock;
+use lock_core::{Attempt, BootTime, Claim, Contention, LockName, Mode, OwnerId, Place, Result};
 
-use crate::platform::is_in_use;
-use crate::storage::directory_name::directory_name;
-use crate::storage::temporaries::{SECONDS_DIGITS, Temporaries};
+use super::place::{QueuePlace, WaitersAhead};
+use crate::blocking_calls::{Locks, run_steps};
+use crate::liveness::clock_id::ClockId;
+use crate::protocol::generation::Generation;
+use crate::protocol::lock_state::LockState;
+use crate::protocol::read_confirmed;
+use crate::storage::root::Root;
 
-/// Limits how many claims of this process are queued concurrently, since each needs two open files. Further claims
-/// watch their lock's directory instead.
-static PLACES: PerProcess<Semaphore> = PerProcess::new(|_| Semaphore::new(64));
+/// How long the first waiter may take to acquire a free lock.
+pub(super) const TURN: Duration = Duration::from_millis(50);
 
-/// Returns a permit for one more waiter to keep pipes open, or `None` if this process already has too many such
-/// waiters.
-pub(crate) fn reserve_files() -> Option<SemaphorePermit<'static>> {
-    PLACES.get().try_acquire().ok()
+/// The queued writers of one backend. All methods that take `Locks` may block.
+#[derive(Debug, Default)]
+pub(crate) struct Queues {
+    waiters: Mutex<HashMap<OwnerId, Waiter>>,
 }
 
-/// A claim's place among the waiters for one lock, across all processes.
-///
-/// Only the first waiter watches the lock, and each other waiter watches its predecessor. So a release wakes two
-/// waiters instead of all. The queue does not guarantee the order of grants: any client that finds the lock free can
-/// acquire it.
-///
-/// A place is a pipe that its process keeps open, so the next waiter is notified even if that process is killed.
 #[derive(Debug)]
-pub(crate) struct QueuePlace {
-    /// `<lock directory>.<time><random>`. The numbers have a fixed width, so the names of one queue sort by time.
-    name: String,
-    path: PathBuf,
-    _pipe: File,
-    _permit: SemaphorePermit<'static>,
+struct Waiter {
+    place: QueuePlace,
+    /// When this waiter first saw the lock free, since the last grant that it has noticed.
+    vacancy: Option<Vacancy>,
 }
 
-impl QueuePlace {
-    /// Joins the end of a lock's queue. Returns `None` if this process has too many queued claims.
-    pub(crate) fn join(pipes: &Temporaries<'_>, lock: &LockName) -> Result<Option<Self>> {
-        let Some(permit) = reserve_files() else { return Ok(None) };
-        let now = Clock::system().now().since_boot();
-        let seconds = now.as_secs();
-        let nanos = now.subsec_nanos();
-        let name = format!("{}.{seconds:0SECONDS_DIGITS$}{nanos:09}{:08x}", directory_name(lock), fastrand::u32(..));
-        let pipe = pipes.create_in_use(&name, OFlag::O_CLOEXEC)?;
-        Ok(Some(Self { path: pipes.path_of(&name), name, _pipe: pipe, _permit: permit }))
-    }
+/// A moment at which a lock was free. Each grant starts a new generation.
+#[derive(Clone, Copy, Debug)]
+struct Vacancy {
+    generation: Generation,
+    seen_at: BootTime,
+}
 
-    /// Opens the pipe of the nearest live waiter ahead. Returns `None` if this place is the first in the queue.
-    pub(crate) fn predecessor_pipe(&self, pipes: &Temporaries<'_>) -> Result<Option<File>> {
-        let queue_prefix = self.name.rfind('.').map_or("", |dot| &self.name[..=dot]);
-        let mut ahead = pipes.names()?;
-        ahead.retain(|name| name.len() == self.name.len() && name.starts_with(queue_prefix) && *name < self.name);
-        ahead.sort_unstable();
-        while let Some(name) = ahead.pop() {
-            match pipes.open_for_probe(&name) {
-                Some(pipe) if is_in_use(&pipe) => return Ok(Some(pipe)),
-                // No process has the pipe open, so its waiter is gone. In a shared directory, the removal succeeds only
-                // if this user owns the pipe.
-                Some(_) => pipes.remove(&name),
-                None => {}
+impl Queues {
+    pub(crate) const KEEPS_ORDER: bool = true;
+
+    /// Acquires the lock, unless it is reserved for another waiter.
+    pub(crate) fn acquire(&self, locks: &Locks, claim: &Claim) -> Result<Attempt> {
+        if !claim.may_queue || claim.mode == Mode::Shared {
+            return locks.acquire(claim);
+        }
+        if let Ok(Some(remaining)) = self.remaining_turn(locks, claim) {
+            let place = claim.place.clone().unwrap_or_else(queued);
+            return Ok(Attempt::Contended(Contention::new().with_retry_after(remaining).with_place(place)));
+        }
+        let mut attempt = locks.acquire(claim)?;
+        match &mut attempt {
+            Attempt::Granted(_) => self.leave(claim.owner),
+            Attempt::Contended(contention) => {
+                if self.join(locks, claim) {
+                    contention.place.get_or_insert_with(queued);
+                }
             }
         }
+        Ok(attempt)
+    }
+
+    pub(crate) fn leave(&self, owner: OwnerId) {
+        let waiter = lock(&self.waiters).remove(&owner);
+        drop(waiter);
+    }
+
+    /// Opens the pipes of the two nearest waiters ahead of the claim. Returns `None` if the claim has no place.
+    pub(super) fn nearest_pipes(&self, locks: &Locks, claim: &Claim) -> Result<Option<Vec<File>>> {
+        let Some(own) = self.place_name(claim.owner) else { return Ok(None) };
+        let Some(root) = Root::open(&locks.config)? else { return Ok(None) };
+        let Some(ahead) = WaitersAhead::list(&root, &claim.name, Some(&own))? else { return Ok(None) };
+        Ok(Some(ahead.live_pipes().take(2).collect()))
+    }
+
+    /// Returns for how much longer the lock is reserved for a waiter ahead, if it is. The claim then has a place.
+    fn remaining_turn(&self, locks: &Locks, claim: &Claim) -> Result<Option<Duration>> {
+        let own = self.place_name(claim.owner);
+        let Some(root) = Root::open(&locks.config)? else { return Ok(None) };
+        let Some(ahead) = WaitersAhead::list(&root, &claim.name, own.as_deref())? else { return Ok(None) };
+        if ahead.is_own_removed {
+            self.restore(&root, claim.owner);
+        }
+        // A short wait could end during the turn of a stopped waiter, and so fail although the lock is free.
+        let is_short_wait = claim.remaining_wait < TURN * 2;
+        if is_short_wait || ahead.live_pipes().next().is_none() {
+            return Ok(None);
+        }
+        let Some(current) = read_vacancy(locks, &claim.name)? else { return Ok(None) };
+        self.join(locks, claim);
+        let Some(free_for) = self.record(claim.owner, current) else { return Ok(None) };
+        if free_for < TURN {
+            return Ok(Some(TURN - free_for));
+        }
+        ahead.remove_all();
         Ok(None)
+    }
+
+    /// Returns for how long the waiter has seen the lock free, or `None` if it has no place.
+    fn record(&self, owner: OwnerId, current: Vacancy) -> Option<Duration> {
+        let mut waiters = lock(&self.waiters);
+        let vacancy = &mut waiters.get_mut(&owner)?.vacancy;
+        vacancy.take_if(|earlier| earlier.generation != current.generation);
+        Some(current.seen_at.since(vacancy.get_or_insert(current).seen_at))
+    }
+
+    /// Gives the claim a place, unless it has one. Returns `false` if none is available.
+    fn join(&self, locks: &Locks, claim: &Claim) -> bool {
+        if lock(&self.waiters).contains_key(&claim.owner) {
+            return true;
+        }
+        let Ok(Some(root)) = Root::open(&locks.config) else { return false };
+        let Ok(Some(place)) = QueuePlace::join(&root, &claim.name) else { return false };
+        lock(&self.waiters).insert(claim.owner, Waiter { place, vacancy: None });
+        true
+    }
+
+    fn restore(&self, root: &Root<'_>, owner: OwnerId) {
+        // The map must not be locked during a call that may block.
+        let Some(mut waiter) = lock(&self.waiters).remove(&owner) else { return };
+        let _ = waiter.place.restore(root);
+        lock(&self.waiters).insert(owner, waiter);
+    }
+
+    fn place_name(&self, owner: OwnerId) -> Option<String> {
+        lock(&self.waiters).get(&owner).map(|waiter| waiter.place.name.clone())
     }
 }
 
-/// Leaves the queue. The pipe is unlinked in the background, since a stalled disk could block the caller.
-impl Drop for QueuePlace {
-    fn drop(&mut self) {
-        let path = std::mem::take(&mut self.path);
-        let remove = |path: &Path| {
-            let _ = fs::remove_file(path);
-        };
-        match Handle::try_current() {
-            Ok(runtime) => drop(runtime.spawn_blocking(move || remove(&path))),
-            Err(_) => remove(&path),
-        }
-    }
+/// lock-core always releases a claim that has a place, and that release leaves the queue.
+fn queued() -> Place {
+    Place::new("queued")
+}
+
+/// Returns `None` unless the lock is free.
+fn read_vacancy(locks: &Locks, name: &LockName) -> Result<Option<Vacancy>> {
+    locks.in_directory(name, None, |directory| {
+        let here = ClockId::here()?;
+        let Some(snapshot) = run_steps(read_confirmed(directory, here))? else { return Ok(None) };
+        let is_free = matches!(snapshot.state(here), LockState::Free(_));
+        Ok(is_free.then_some(Vacancy { generation: snapshot.generation, seen_at: snapshot.now }))
+    })
 }
