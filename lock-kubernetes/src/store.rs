@@ -99,8 +99,10 @@ impl Store for LeaseStore {
         properties.notice = Notice::Push;
         properties.can_delete = true;
         properties.has_cheap_writes = true;
-        // An API server runs 600 requests concurrently by default, and divides them among its priority levels.
-        properties.other_concurrency = 16;
+        // The API server's default priority levels queue at least 200 requests of one service account before they
+        // reject any. With its deletions and watches, a client has at most half of that in flight.
+        properties.other_concurrency = 48;
+        properties.holder_concurrency = 32;
         properties
     }
 

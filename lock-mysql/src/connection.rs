@@ -26,6 +26,8 @@ pub(crate) type Row = Vec<Vec<u8>>;
 pub(crate) struct Response {
     pub(crate) rows: Vec<Row>,
     pub(crate) affected: u64,
+    /// The argument of `LAST_INSERT_ID` in a write, or 0.
+    pub(crate) last_insert_id: u64,
 }
 
 /// A connection to a server. It must not be used again after a call was cancelled.
@@ -200,9 +202,9 @@ fn out_of_sequence(packet: &[u8]) -> Error {
 
 fn parse_ok(mut packet: ParseBuf<'_>) -> Option<(Response, StatusFlags)> {
     let affected = packet.checked_eat_lenenc_int()?;
-    let _last_insert_id = packet.checked_eat_lenenc_int()?;
+    let last_insert_id = packet.checked_eat_lenenc_int()?;
     let status = StatusFlags::from_bits_retain(packet.checked_eat_u16_le()?);
-    Some((Response { rows: Vec::new(), affected }, status))
+    Some((Response { rows: Vec::new(), affected, last_insert_id }, status))
 }
 
 fn parse_row(mut packet: ParseBuf<'_>) -> Option<Row> {

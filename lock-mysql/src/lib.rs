@@ -27,6 +27,7 @@ mod config;
 mod connection;
 mod dial;
 mod error;
+mod gate;
 mod handshake;
 mod ignored_options;
 mod pool;

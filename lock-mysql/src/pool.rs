@@ -114,9 +114,9 @@ impl Pool {
         Arc::new(Self { dialer, state: Mutex::default(), log: ConnectionLog::default() })
     }
 
-    /// Runs a statement at most once, and returns the number of rows that it has changed.
-    pub(crate) async fn execute(self: &Arc<Self>, sql: &str) -> Result<u64> {
-        Ok(self.call(sql, MAX_CONNECTIONS, &Arc::default()).await?.affected)
+    /// Runs a statement at most once.
+    pub(crate) async fn execute(self: &Arc<Self>, sql: &str) -> Result<Response> {
+        self.call(sql, MAX_CONNECTIONS, &Arc::default()).await
     }
 
     /// Runs a read, and resends it if its connection fails or is slow. Every lock operation starts with a read.

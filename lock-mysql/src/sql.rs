@@ -1,4 +1,5 @@
 //! The stored format, and the statements. Values are hexadecimal literals, which no SQL mode or character set affects.
+use lock_core::LockName;
 use lock_record::{Key, Kind, MAX_RECORD_BYTES, Record, ServerTime};
 
 pub(crate) const TABLE: &str = "fencelock_records";
@@ -100,13 +101,27 @@ pub(crate) fn write(key: &Key, previous: Option<&Vec<u8>>, record: &Record) -> S
              delete_after = {delete_after} WHERE {} AND version = {previous_version} AND {IS_WRITABLE}",
             has_key(key),
         ),
-        None => insert(&format!("'{}', {name}, {version}, {text}, {held_until}, {delete_after}", key.kind.as_str())),
+        None => {
+            let kind = key.kind.as_str();
+            let statement = insert(&format!("'{kind}', {name}, {version}, {text}, {held_until}, {delete_after}"));
+            match record.create_before {
+                // With an argument, this function makes the response include the time.
+                Some(limit) => format!("{statement} AND LAST_INSERT_ID({NOW}) < {}", limit.as_micros()),
+                None => statement,
+            }
+        }
     }
 }
 
 fn insert(values: &str) -> String {
     let columns = "kind, name, version, record, held_until, delete_after";
     format!("INSERT INTO {TABLE} ({columns}) SELECT {values} FROM DUAL WHERE {IS_WRITABLE}")
+}
+
+/// Returns an expression for the name of a lock's gate. Such a name has at most 64 characters, and all databases of a
+/// server share it.
+pub(crate) fn gate(name: &LockName) -> String {
+    format!("CONCAT('fencelock:', LEFT(SHA2(CONCAT(DATABASE(), X'00', {}), 256), 48))", literal(name.as_str()))
 }
 
 /// Returns an `INSERT`, an `UPDATE` and a `DELETE` that only check the permissions.

@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use futures_util::stream::BoxStream;
 use lock_core::internal::ListingLimits;
-use lock_core::{Finding, Result, Timeouts, Watching, async_trait};
-use lock_record::{Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
+use lock_core::{Finding, LockName, Result, Timeouts, Watching, async_trait};
+use lock_record::{GateState, Key, Kind, Properties, Record, RecordBackend, ServerTime, Snapshot, Store, Stored};
+use tokio::sync::watch::Receiver;
 
 use crate::config::MySqlConfig;
+use crate::connection::Response;
 use crate::dial::Dialer;
 use crate::error::{is_conflict, is_full};
+use crate::gate::Gates;
 use crate::pool::MAX_STATEMENTS;
 use crate::pool::Pool;
 use crate::table::{Table, Version};
@@ -28,6 +31,7 @@ pub type MySqlBackend = RecordBackend<TableStore>;
 pub struct TableStore {
     table: Table,
     watches: Watches,
+    gates: Gates,
     /// Whether a write has found the table full, and no health check has found space since.
     was_full: AtomicBool,
     insertions: AtomicUsize,
@@ -36,7 +40,13 @@ pub struct TableStore {
 impl From<MySqlConfig> for TableStore {
     fn from(config: MySqlConfig) -> Self {
         let table = Table { pool: Pool::new(Dialer::new(config)) };
-        Self { table, watches: Watches::default(), was_full: AtomicBool::new(false), insertions: AtomicUsize::new(0) }
+        Self {
+            table,
+            watches: Watches::default(),
+            gates: Gates::default(),
+            was_full: AtomicBool::new(false),
+            insertions: AtomicUsize::new(0),
+        }
     }
 }
 
@@ -54,6 +64,7 @@ impl Store for TableStore {
         properties.holder_concurrency = MAX_STATEMENTS;
         properties.other_concurrency = MAX_STATEMENTS;
         properties.has_cheap_writes = true;
+        properties.creates_with_holders = true;
         properties
     }
 
@@ -70,7 +81,11 @@ impl Store for TableStore {
             }
         }
         match self.table.change(&sql::write(key, previous, record)).await {
-            Ok(1) => Ok(Some(Stored::new(record.nonce.clone().into(), Ok(record.clone())))),
+            Ok(Response { affected: 1, last_insert_id, .. }) => {
+                let stored = Stored::new(record.nonce.clone().into(), Ok(record.clone()));
+                let has_time = record.create_before.is_some() && last_insert_id != 0;
+                Ok(Some(if has_time { stored.with_time(ServerTime::from_micros(last_insert_id)) } else { stored }))
+            }
             // No row has met the statement's condition.
             Ok(_) => Ok(None),
             Err(error) if is_conflict(&error) => Ok(None),
@@ -109,6 +124,10 @@ impl Store for TableStore {
         Some(self.watches.subscribe(&self.table, &key.name))
     }
 
+    fn join_gate(&self, name: &LockName) -> Option<Receiver<GateState>> {
+        self.gates.join(&self.table.pool, name)
+    }
+
     fn can_skip_read(&self) -> bool {
         self.table.pool.dialer.writes_check_read_only()
     }
@@ -137,6 +156,7 @@ impl Store for TableStore {
     }
 
     fn close(&self) {
+        self.gates.close();
         self.table.pool.disconnect();
     }
 

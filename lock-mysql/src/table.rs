@@ -3,6 +3,7 @@ use std::sync::Arc;
 use lock_core::{Error, LockName, Result};
 use lock_record::{InvalidRecord, Key, Kind, Record, ServerTime, Snapshot, Stored};
 
+use crate::connection::Response;
 use crate::error::{NO_SUCH_TABLE, code, invalid_response, is_conflict, read_only};
 use crate::pool::Pool;
 use crate::sql;
@@ -57,11 +58,11 @@ impl Table {
         Ok(Some(decode(name, version.clone(), record)))
     }
 
-    /// Runs a write, and returns the number of changed rows.
+    /// Runs a write.
     ///
     /// If the write fails because the table is missing, creates the table and retries. The table is not created in
     /// advance, since `CREATE TABLE IF NOT EXISTS` needs a permission even if the table exists.
-    pub(crate) async fn change(&self, sql: &str) -> Result<u64> {
+    pub(crate) async fn change(&self, sql: &str) -> Result<Response> {
         match self.pool.execute(sql).await {
             Err(error) if self.needs_creation(&error) => {
                 // The read fails if the server is read-only. Without this check, a client with an administrator's
@@ -83,9 +84,9 @@ impl Table {
     }
 
     /// Deletes one page of the rows that are no longer needed at `now`.
-    pub(crate) async fn sweep(&self, now: ServerTime) -> Result<u64> {
+    pub(crate) async fn sweep(&self, now: ServerTime) -> Result<()> {
         let keys = self.select(&sql::unused(now)).await?;
-        if keys.is_empty() { Ok(0) } else { self.pool.execute(&sql::delete(&keys, now)).await }
+        if keys.is_empty() { Ok(()) } else { self.pool.execute(&sql::delete(&keys, now)).await.map(drop) }
     }
 
     fn needs_creation(&self, error: &Error) -> bool {

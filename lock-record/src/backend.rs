@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use lock_core::internal::lock;
 use lock_core::{
-    Attempt, Backend, Capabilities, Claim, Error, ErrorKind, ExpiryClock, Extension, FencingToken, Finding, Holder,
-    Level, LockName, Mode, Page, Release, ResolvedOptions, Result, Scope, Timeouts, Watching, async_trait,
+    Attempt, Backend, Capabilities, Claim, Contention, Error, ErrorKind, ExpiryClock, Extension, FencingToken, Finding,
+    Holder, Level, LockName, Mode, Page, Release, ResolvedOptions, Result, Scope, Timeouts, Watching, async_trait,
 };
 
 use crate::batch::{Batcher, Operation, Outcome};
-use crate::driver::{Decision, Driver, Lane};
+use crate::driver::{Decision, Driver};
+use crate::gate::Gates;
 use crate::key::Kind;
+use crate::lanes::Lane;
 use crate::properties::Durability;
 use crate::record::Record;
 use crate::rules::ends_watch;
@@ -26,6 +28,7 @@ const SHARED_TRIAL: &str = "trial of ffffffffffffffffffffffffffffffff";
 pub struct RecordBackend<S: Store> {
     driver: Arc<Driver<S>>,
     batcher: Arc<Batcher<S>>,
+    gates: Gates<S>,
 }
 
 // The backend contains tokio's locks and channels, so it does not get these auto traits. It is unwind safe anyway: a
@@ -37,15 +40,26 @@ impl<S: Store> RecordBackend<S> {
     /// Creates a backend from a store or its configuration. It connects on first use.
     pub fn new(config: impl Into<S>) -> Self {
         let driver = Arc::new(Driver::new(config.into()));
-        Self { batcher: Arc::new(Batcher::new(Arc::clone(&driver))), driver }
+        Self { batcher: Arc::new(Batcher::new(Arc::clone(&driver))), gates: Gates::new(Arc::clone(&driver)), driver }
     }
 
     /// Returns the name and size of each counter and queue that is not empty. An idle backend has none, once it has
     /// deleted its empty records. The simulation uses this to detect leaks. It is not a public API.
     #[doc(hidden)]
     pub fn leftovers(&self) -> Vec<(&'static str, usize)> {
-        let Self { driver, batcher } = self;
-        driver.usage().into_iter().chain(batcher.usage()).filter(|(_, size)| *size > 0).collect()
+        let Self { driver, batcher, gates } = self;
+        [driver.usage(), batcher.usage(), gates.usage()].concat().into_iter().filter(|(_, size)| *size > 0).collect()
+    }
+
+    async fn acquire(&self, claim: &Claim) -> Result<Attempt> {
+        if let Some(refusal) = self.gates.hold_back(claim).await? {
+            return Ok(Attempt::Contended(refusal));
+        }
+        let Outcome::Acquire(attempt) = self.batcher.call(Operation::Acquire, claim).await? else { unreachable!() };
+        if let Attempt::Contended(Contention { token: Some(token), .. }) = attempt {
+            self.gates.observe(&Kind::Lock.key(&claim.name), Some(token));
+        }
+        Ok(attempt)
     }
 }
 
@@ -76,8 +90,8 @@ impl<S: Store> Backend for RecordBackend<S> {
         if claim.is_health_check() {
             self.driver.store.check_creation().await.map_err(Error::without_effect)?;
         }
-        let Outcome::Acquire(attempt) = self.batcher.call(Operation::Acquire, claim).await? else { unreachable!() };
-        Ok(attempt)
+        // A claim whose first request fails may never be released.
+        self.acquire(claim).await.inspect_err(|_| self.gates.leave(claim.owner))
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
@@ -90,7 +104,9 @@ impl<S: Store> Backend for RecordBackend<S> {
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        let Outcome::Release(release) = self.batcher.call(Operation::Release, claim).await? else { unreachable!() };
+        let outcome = self.batcher.call(Operation::Release, claim).await;
+        self.gates.leave(claim.owner);
+        let Outcome::Release(release) = outcome? else { unreachable!() };
         if claim.is_health_check() {
             // The next check has to create its record, as a new lock does. A quota may forbid only that.
             self.driver.records.cleanup.delete_if_emptied(Kind::Lock.key(&claim.name)).await;
@@ -118,6 +134,9 @@ impl<S: Store> Backend for RecordBackend<S> {
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
+        if self.gates.wait(claim.owner).await {
+            return;
+        }
         let condition =
             |record: Record, now: ServerTime| ends_watch(&record.at(now), claim, self.driver.client(), what);
         self.driver.watch(&Kind::Lock.key(&claim.name), what, condition).await;
@@ -214,6 +233,11 @@ impl<S: Store> Backend for RecordBackend<S> {
 
     fn resolved_options(&self) -> Vec<ResolvedOptions> {
         vec![self.driver.store.resolved_options()]
+    }
+
+    fn can_pipeline_hand_off(&self) -> bool {
+        // A batch applies its calls in order, and stores them with one write.
+        true
     }
 
     fn has_independent_watches(&self) -> bool {

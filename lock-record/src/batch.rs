@@ -13,8 +13,9 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use crate::Usage;
-use crate::driver::{Attempted, Decision, Driver, Lane, Obstacle, Plan, Retry};
+use crate::driver::{Attempted, Decision, Driver, Obstacle, Plan, Retry};
 use crate::key::{Key, Kind};
+use crate::lanes::Lane;
 use crate::queue::WaiterState;
 use crate::record::Record;
 use crate::retries::Retries;
@@ -62,6 +63,13 @@ impl Call {
             Some(Obstacle::ConflictWithoutRead { nonce }) => current.is_some_and(|record| record.nonce == *nonce),
             Some(Obstacle::Pause) | None => false,
         }
+    }
+
+    /// Returns whether this is the first request for a name whose tokens the client has not seen.
+    fn is_for_new_name(&self) -> bool {
+        let Claim { above, place, token, unsure, .. } = &self.claim;
+        let is_first = self.retries.is_first() && place.is_none() && token.is_none() && !unsure;
+        self.operation == Operation::Acquire && is_first && above.is_none() && !self.claim.is_health_check()
     }
 
     fn max_pause(&self) -> Duration {
@@ -211,11 +219,15 @@ impl<S: Store> Batcher<S> {
             attempted = scope.run(self.driver.attempt(&key, plan(&calls), decide)) => attempted,
         };
         match attempted {
-            Ok(Attempted::Done(outcomes)) => {
+            Ok(Attempted::Done(outcomes, correction)) => {
                 for (call, outcome) in calls.into_iter().zip(outcomes) {
-                    if let Some(outcome) = outcome {
-                        call.finish(outcome);
+                    let Some(mut outcome) = outcome else { continue };
+                    if let (Ok(Outcome::Acquire(Attempt::Granted(grant))), Some(correction)) =
+                        (&mut outcome, correction)
+                    {
+                        grant.ttl = correction.remaining(grant.ttl);
                     }
+                    call.finish(outcome);
                 }
             }
             Ok(Attempted::Retry(retry)) => return self.retry(&key.name, calls, retry),
@@ -275,8 +287,8 @@ impl<S: Store> Batcher<S> {
         // call's claim, and applying the call would undo that release.
         let live_calls: Vec<Option<&Call>> =
             calls.iter().map(|call| if call.reply.is_closed() { None } else { Some(call) }).collect();
-        let exists = snapshot.stored.is_some();
-        if !exists && live_calls.iter().flatten().any(|call| call.operation == Operation::Acquire) {
+        let needs_empty_record = snapshot.stored.is_none() && !self.driver.store.properties().creates_with_holders;
+        if needs_empty_record && live_calls.iter().flatten().any(|call| call.operation == Operation::Acquire) {
             return Ok(Decision::Create);
         }
 
@@ -289,8 +301,9 @@ impl<S: Store> Batcher<S> {
                 None => outcomes.push(None),
             }
         }
-        // Only an acquire creates a record.
-        let change = if exists { transaction.finish() } else { None };
+        // If records are created empty, a release need not create one. Otherwise the release of an `unsure` claim has
+        // to, so that a creation which is still in flight fails.
+        let change = if needs_empty_record { None } else { transaction.finish() };
         Ok(Decision::Commit(change, outcomes))
     }
 }
@@ -307,5 +320,9 @@ fn plan(calls: &[Call]) -> Plan {
         [Call { operation: Operation::Release, claim, .. }] => Some(claim.owner),
         _ => None,
     };
-    Plan { lane, max_pause: calls.iter().map(Call::max_pause).min().unwrap_or_default(), released_owner }
+    let new_name_ttl = match calls {
+        [call] if call.is_for_new_name() => Some(call.claim.ttl),
+        _ => None,
+    };
+    Plan { lane, max_pause: calls.iter().map(Call::max_pause).min().unwrap_or_default(), released_owner, new_name_ttl }
 }

@@ -25,7 +25,6 @@ use crate::store::Store;
 const REUSE_PERIOD: Duration = Duration::from_secs(5);
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-const CONCURRENT_DELETIONS: usize = 8;
 
 /// The records that this client has left empty.
 type Emptied<V> = Mutex<HashMap<Key, EmptyRecord<V>>>;
@@ -140,7 +139,8 @@ async fn delete<S: Store>(store: &S, mut deletions: Vec<Deletion<S::Version>>) {
     deletions.sort_by(|one, other| one.key.name.cmp(&other.key.name));
     let delete_one =
         |deletion: Deletion<S::Version>| async move { store.delete(&deletion.key, &deletion.version).await };
-    let delete_all =
-        stream::iter(deletions.into_iter().map(Ok)).try_for_each_concurrent(CONCURRENT_DELETIONS, delete_one);
+    // A deletion is one request and a release is two, so this keeps up with the releases.
+    let limit = store.properties().holder_concurrency.div_ceil(2).max(1);
+    let delete_all = stream::iter(deletions.into_iter().map(Ok)).try_for_each_concurrent(limit, delete_one);
     let _ = AssertUnwindSafe(delete_all).catch_unwind().await;
 }

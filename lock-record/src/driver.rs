@@ -5,44 +5,25 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use lock_core::internal::{lock, wait_for_permit};
+use lock_core::internal::lock;
 use lock_core::{Error, OwnerId, Result, Timeouts, Watching};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Usage;
 use crate::arbiter::{Arbiter, Contender};
 use crate::capacity::Client;
 use crate::key::Key;
+use crate::lanes::{Lane, Lanes};
 use crate::last_write::LastWrites;
 use crate::latency::Latency;
+use crate::new_names::{Correction, NewNames};
 use crate::record::Record;
 use crate::retries::Retries;
 use crate::rules::Transaction;
 use crate::store::{Snapshot, Store};
 use crate::store_access::StoreAccess;
 use crate::time::ServerTime;
-
-/// A group of calls that share a concurrency limit. Separate limits keep waiters and watches from delaying extensions.
-#[derive(Clone, Copy)]
-pub(crate) enum Lane {
-    Holders,
-    /// A release needs a permit of this lane first, and then a permit of `Holders`. So even with a backlog of releases,
-    /// only a few of them wait for `Holders` ahead of an extension.
-    Releases,
-    Others,
-    Watches,
-}
-
-/// The permits of each [`Lane`].
-struct Lanes {
-    holders: Semaphore,
-    releases: Semaphore,
-    others: Semaphore,
-    watches: Semaphore,
-}
-
-const WATCH_CONCURRENCY: usize = 2;
 
 /// The estimated round trips of a request that first has to connect, with TCP, TLS and authentication.
 const ROUND_TRIPS_WITH_CONNECT: u32 = 5;
@@ -65,10 +46,13 @@ pub(crate) struct Plan {
     pub(crate) max_pause: Duration,
     /// If the attempt does nothing but release one claim, the owner of that claim.
     pub(crate) released_owner: Option<OwnerId>,
+    /// If the attempt does nothing but acquire a name that is new to the client, the TTL of that claim.
+    pub(crate) new_name_ttl: Option<Duration>,
 }
 
 pub(crate) enum Attempted<T> {
-    Done(T),
+    /// The decision is stored. It needs a correction if it was based on an estimate of the time.
+    Done(T, Option<Correction>),
     Retry(Retry<T>),
 }
 
@@ -100,6 +84,7 @@ pub(crate) struct Driver<S: Store> {
     arbiter: Arbiter<S>,
     latency: Mutex<Latency>,
     last_writes: Mutex<LastWrites<S::Version>>,
+    new_names: Mutex<NewNames>,
     lanes: Lanes,
 }
 
@@ -108,7 +93,6 @@ impl<S: Store> Driver<S> {
         let store = Arc::new(store);
         let records = Arc::new(StoreAccess::new(Arc::clone(&store)));
         let properties = store.properties();
-        let holders = properties.holder_concurrency.max(1);
         Self {
             store,
             timeouts: Mutex::default(),
@@ -117,12 +101,8 @@ impl<S: Store> Driver<S> {
             records,
             latency: Mutex::default(),
             last_writes: Mutex::new(LastWrites::new(properties.margin())),
-            lanes: Lanes {
-                holders: Semaphore::new(holders),
-                releases: Semaphore::new(holders),
-                others: Semaphore::new(properties.other_concurrency),
-                watches: Semaphore::new(WATCH_CONCURRENCY),
-            },
+            new_names: Mutex::default(),
+            lanes: Lanes::new(&properties),
         }
     }
 
@@ -136,17 +116,10 @@ impl<S: Store> Driver<S> {
 
     pub(crate) fn usage(&self) -> Usage {
         // `arbiter` and `last_writes` are caches, whose later entries prune the expired ones.
-        let Self { store, records, lanes, arbiter: _, last_writes: _, timeouts: _, id: _, latency: _ } = self;
+        let Self { store, records, lanes, arbiter: _, last_writes: _, new_names: _, timeouts: _, id: _, latency: _ } =
+            self;
         let StoreAccess { cleanup, store: _ } = &**records;
-        let Lanes { holders, releases, others, watches } = lanes;
-        let holder_concurrency = store.properties().holder_concurrency.max(1);
-        let permits = vec![
-            ("permits of holders", holder_concurrency - holders.available_permits()),
-            ("permits of releases", holder_concurrency - releases.available_permits()),
-            ("permits of other calls", store.properties().other_concurrency - others.available_permits()),
-            ("permits of watches", WATCH_CONCURRENCY - watches.available_permits()),
-        ];
-        [permits, cleanup.usage()].concat()
+        [lanes.usage(&store.properties()), cleanup.usage()].concat()
     }
 
     pub(crate) async fn close(&self) {
@@ -171,11 +144,11 @@ impl<S: Store> Driver<S> {
         key: &Key,
         decide: impl Fn(&Snapshot<S::Version>) -> Result<Decision<T>>,
     ) -> Result<T> {
-        let plan = Plan { lane: Lane::Others, max_pause: Duration::MAX, released_owner: None };
+        let plan = Plan { lane: Lane::Others, max_pause: Duration::MAX, released_owner: None, new_name_ttl: None };
         let mut retries = Retries::default();
         loop {
             match self.attempt(key, plan, &decide).await.map_err(|error| retries.fail(error))? {
-                Attempted::Done(result) => return Ok(result),
+                Attempted::Done(result, _) => return Ok(result),
                 Attempted::Retry(Retry { delay, .. }) => {
                     retries.allow_another(self.request_timeout(), delay, self.client().attempt_time)?;
                     sleep(delay).await;
@@ -213,12 +186,15 @@ impl<S: Store> Driver<S> {
         decide: impl Fn(&Snapshot<S::Version>) -> Result<Decision<T>>,
     ) -> Result<Attempted<T>> {
         let started_at = Instant::now();
-        let last_write = lock(&self.last_writes).take(key, plan.released_owner);
-        let skips_read = last_write.is_some() && self.store.can_skip_read();
-        let mut snapshot = match last_write {
-            Some(snapshot) if skips_read => snapshot,
-            _ => self.measure(Latency::add_read, self.records.read(key)).await?,
+        let assumed = self.assumed_state(key, plan);
+        let skips_read = assumed.is_some();
+        let mut snapshot = match assumed {
+            Some(snapshot) => snapshot,
+            None => self.measure(Latency::add_read, self.records.read(key)).await?,
         };
+        if plan.new_name_ttl.is_some() && !skips_read {
+            lock(&self.new_names).record_read(&snapshot, started_at);
+        }
         let contender = Contender {
             client: self.client(),
             is_extension: matches!(plan.lane, Lane::Holders),
@@ -236,6 +212,7 @@ impl<S: Store> Driver<S> {
             }
         };
 
+        let mut correction = None;
         if let Some(mut record) = change {
             let served = record.traffic.served;
             if let Some(delay) = self.arbiter.before_write(key, &snapshot, &mut record, contender).await {
@@ -243,17 +220,36 @@ impl<S: Store> Driver<S> {
             }
             let write = self.records.write(key, &snapshot, &mut record);
             let Some(stored) = self.measure(Latency::add_write, write).await? else {
+                if snapshot.window.is_some() {
+                    lock(&self.new_names).record_wrong_guess();
+                }
                 let delay = self.arbiter.on_conflict(key, served, contender);
                 let obstacle =
                     if skips_read { Obstacle::ConflictWithoutRead { nonce: record.nonce } } else { Obstacle::Conflict };
                 return Ok(Attempted::Retry(Retry { delay, obstacle, unconfirmed: Some(result) }));
             };
+            correction = Correction::after_write(&snapshot, &stored);
             if self.store.can_skip_read() {
-                lock(&self.last_writes).insert(key, stored, snapshot.now, started_at);
+                let now = correction.map_or(snapshot.now, |correction| correction.actual);
+                lock(&self.last_writes).insert(key, stored, now, started_at);
             }
         }
         self.arbiter.on_success(key);
-        Ok(Attempted::Done(result))
+        Ok(Attempted::Done(result, correction))
+    }
+
+    /// Returns the state that the record probably has, if the attempt may replace it without a read.
+    fn assumed_state(&self, key: &Key, plan: Plan) -> Option<Snapshot<S::Version>> {
+        let last_write = lock(&self.last_writes).take(key, plan.released_owner);
+        if !self.store.can_skip_read() {
+            return None;
+        }
+        match plan.new_name_ttl {
+            Some(ttl) if self.store.properties().creates_with_holders => {
+                lock(&self.new_names).guess(ttl, self.client().attempt_time)
+            }
+            _ => last_write,
+        }
     }
 
     /// Creates an empty record, and puts it into `snapshot`. Returns `false` after a conflict.
@@ -277,18 +273,8 @@ impl<S: Store> Driver<S> {
     }
 
     async fn enter(&self, lane: Lane) -> Result<SemaphorePermit<'_>> {
-        let permits = match lane {
-            Lane::Holders => &self.lanes.holders,
-            Lane::Releases => &self.lanes.releases,
-            Lane::Others => &self.lanes.others,
-            Lane::Watches => &self.lanes.watches,
-        };
-        if let Lane::Holders | Lane::Watches = lane {
-            // `op_timeout` does not apply to extensions and watches.
-            return Ok(permits.acquire().await.expect("the semaphore is never closed"));
-        }
         let timeouts = *lock(&self.timeouts);
-        wait_for_permit(permits, timeouts, self.store.needs_connection()).await
+        self.lanes.enter(lane, timeouts, self.store.needs_connection()).await
     }
 
     /// Waits until the record satisfies `condition`, or the subscription breaks. An entry that merely expires does not

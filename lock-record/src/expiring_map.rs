@@ -31,6 +31,11 @@ impl<T> ExpiringMap<T> {
         self.values.insert(key.clone(), Entry { value, inserted_at: now });
     }
 
+    pub(crate) fn get(&self, key: &Key) -> Option<&T> {
+        let entry = self.values.get(key)?;
+        if entry.inserted_at.elapsed() < self.max_age { Some(&entry.value) } else { None }
+    }
+
     pub(crate) fn take(&mut self, key: &Key) -> Option<T> {
         let entry = self.values.remove(key)?;
         if entry.inserted_at.elapsed() < self.max_age { Some(entry.value) } else { None }

@@ -1,8 +1,8 @@
 //! Caches a client's last write, so that a release can skip its read. The cached state may be outdated, so it is used
 //! only for a conditional write. If that write succeeds, the state was still current.
 //!
-//! An acquire or an extension must always read, because it needs the server's current time. With a deadline computed
-//! from an old time, the grant would expire before the client's lease does.
+//! An acquire or an extension cannot use the cache, because it needs the server's current time. With a deadline
+//! computed from an old time, the grant would expire before the client's lease does.
 use std::time::Duration;
 
 use lock_core::OwnerId;

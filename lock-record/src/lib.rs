@@ -15,9 +15,12 @@ mod capacity;
 mod cleanup;
 mod driver;
 mod expiring_map;
+mod gate;
 mod key;
+mod lanes;
 mod last_write;
 mod latency;
+mod new_names;
 mod properties;
 mod queue;
 mod record;
@@ -36,7 +39,7 @@ pub use record::{Entry, InvalidRecord, Record, WaitingWriter};
 pub use store::{Snapshot, Store, Stored};
 pub use time::ServerTime;
 #[doc(hidden)]
-pub use {record::ForeignHolder, record::MAX_RECORD_BYTES, time::clock_skew};
+pub use {record::ForeignHolder, record::MAX_RECORD_BYTES, store::GateState, time::clock_skew};
 
 /// The counters and queues of a part of the backend, each with its name and size. All are zero in an idle backend. Each
 /// `usage` method destructures its type without `..`, so that the compiler points out a new field.

@@ -34,6 +34,11 @@ pub struct Properties {
     /// them writes three times per TTL. If not, which is the default, a waiter enters the queue only after another
     /// claim has overtaken it.
     pub has_cheap_writes: bool,
+    /// Whether the write that creates a record may also grant the lock, which saves a write. That needs three things.
+    /// Tokens come from the clock. The time that comes with a missing record is within the margin. And the store
+    /// enforces [`Record::create_before`](crate::Record::create_before).
+    #[doc(hidden)]
+    pub creates_with_holders: bool,
 }
 
 impl Properties {
@@ -51,6 +56,7 @@ impl Properties {
             notice: Notice::Poll,
             can_delete: false,
             has_cheap_writes: false,
+            creates_with_holders: false,
         }
     }
 

@@ -55,6 +55,11 @@ pub struct Record {
     #[doc(hidden)]
     #[serde(skip)]
     pub is_overwritten: bool,
+    /// Set if a write both creates the record and grants the lock. From this time on, the store must refuse that write
+    /// as a conflict. It could otherwise follow a later grant whose record was deleted, and issue a lower token.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub create_before: Option<ServerTime>,
 }
 
 /// The grant of one holder.
@@ -145,6 +150,7 @@ impl Record {
             request: None,
             foreign: None,
             is_overwritten: false,
+            create_before: None,
         }
     }
 

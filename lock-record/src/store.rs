@@ -1,8 +1,10 @@
 //! What a service has to provide.
 use std::fmt;
+use std::time::Duration;
 
 use futures_util::stream::BoxStream;
-use lock_core::{Error, ErrorKind, Finding, ResolvedOptions, Result, Timeouts, Watching, async_trait};
+use lock_core::{Error, ErrorKind, Finding, LockName, ResolvedOptions, Result, Timeouts, Watching, async_trait};
+use tokio::sync::watch::Receiver;
 
 use crate::key::{Key, Kind};
 use crate::properties::Properties;
@@ -73,6 +75,14 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// Joins the lock's *gate*, a queue on the server that lets one client pass at a time. Dropping the receiver leaves
+    /// the gate. The store may end a claim's wait or turn at any time, by closing the channel. Returns `None` if it
+    /// has no gate available.
+    #[doc(hidden)]
+    fn join_gate(&self, _name: &LockName) -> Option<Receiver<GateState>> {
+        None
+    }
+
     /// Returns whether a release may skip its read, and replace a version that this client has just written. Return
     /// `true` only if `write` does not rely on any safety check that `read` makes.
     fn can_skip_read(&self) -> bool {
@@ -129,6 +139,18 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     }
 }
 
+/// Where a claim is at a [gate](Store::join_gate).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum GateState {
+    /// The server has not responded yet.
+    Joining,
+    /// Another client is ahead.
+    Closed,
+    /// It is this claim's turn.
+    Open,
+}
+
 /// One state of a record.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -175,12 +197,14 @@ pub struct Snapshot<V> {
     pub now: ServerTime,
     /// `None` if there is no record.
     pub stored: Option<Stored<V>>,
+    /// Set if the snapshot is only a [guess](crate::new_names): how far past `now` the server's time may be.
+    pub(crate) window: Option<Duration>,
 }
 
 impl<V> Snapshot<V> {
     /// Creates the result of a read.
     pub fn new(now: ServerTime, stored: Option<Stored<V>>) -> Self {
-        Self { now, stored }
+        Self { now, stored, window: None }
     }
 
     /// Returns the stored record, including its expired entries. If no record is stored, returns a new one.

@@ -1,4 +1,5 @@
 use std::sync::Arc;
+use std::time::Duration;
 
 use lock_core::{Error, OwnerId, Result, report_progress};
 
@@ -6,6 +7,9 @@ use crate::cleanup::Cleanup;
 use crate::key::Key;
 use crate::record::Record;
 use crate::store::{Snapshot, Store, Stored};
+
+/// How long after a read a write may create the record with a holder. A record is kept for much longer.
+const CREATION_WINDOW: Duration = Duration::from_secs(60);
 
 /// Wraps a store with the steps that every read and write needs: a new nonce, progress reports and cleanup.
 pub(crate) struct StoreAccess<S: Store> {
@@ -34,6 +38,11 @@ impl<S: Store> StoreAccess<S> {
         record.nonce = OwnerId::random().to_string();
         record.written = snapshot.now;
         let previous = snapshot.stored.as_ref().map(|stored| &stored.version);
+        record.create_before = None;
+        if previous.is_none() && !record.holders.is_empty() {
+            let window = snapshot.window.unwrap_or(CREATION_WINDOW + self.store.properties().margin());
+            record.create_before = Some(snapshot.now + window);
+        }
         let written = self.store.write(key, previous, record).await?;
         report_progress();
         if let Some(stored) = &written {

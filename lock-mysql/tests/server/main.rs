@@ -3,6 +3,7 @@
 
 mod access;
 mod connections;
+mod gates;
 mod proxies;
 mod replicas;
 mod settings;
@@ -25,6 +26,10 @@ fn main() -> ExitCode {
         connections::a_row_that_a_transaction_blocks_fails_only_its_own_lock,
         connections::commits_that_wait_for_a_replica_do_not_use_up_the_connections,
         connections::a_delayed_write_does_not_restore_a_released_grant,
+        gates::the_clients_of_a_busy_lock_wait_at_its_gate_and_then_close_it,
+        gates::a_busy_gate_starves_no_reader_newcomer_or_cancelling_client,
+        gates::a_gate_that_never_opens_is_bypassed,
+        gates::no_client_waits_at_a_gate_if_connections_are_scarce,
         proxies::a_sidecar_gets_the_password_only_after_an_opt_in,
         proxies::a_proxy_that_runs_one_statement_at_a_time_gets_them_singly,
         proxies::an_error_with_a_wrong_sequence_number_keeps_its_text,
@@ -35,6 +40,8 @@ fn main() -> ExitCode {
         settings::preflight_reports_what_can_lose_a_grant,
         table::reads_create_nothing_and_the_printed_schema_is_enough,
         table::short_lived_clients_delete_only_unused_rows,
+        table::a_new_lock_needs_one_write_and_a_read_only_now_and_then,
+        table::a_delayed_insert_grants_nothing_after_its_release_or_a_minute,
         table::the_first_format_is_read_and_written,
     ];
     let slow = tests![

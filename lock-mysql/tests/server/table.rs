@@ -1,6 +1,6 @@
 use futures_util::future::join_all;
 use lock_core::{Backend, Claim, ErrorKind, Level, Release};
-use lock_lab::{acquires, is_refused};
+use lock_lab::{acquires, is_refused, mysql_query};
 
 use crate::support::{Database, TTL, assert_fails, backend, claim, config, hold, problems};
 
@@ -76,4 +76,48 @@ pub(crate) async fn the_first_format_is_read_and_written() {
         app.force_release(name, None).await.unwrap();
         hold(&app, "Orders/4711").await;
     }
+}
+
+pub(crate) async fn a_new_lock_needs_one_write_and_a_read_only_now_and_then() {
+    let database = Database::start(&[]).await;
+    let app = database.app("");
+    hold(&app, "first").await;
+    database.sql("SET GLOBAL log_output = 'TABLE', general_log = ON").await;
+    for number in 0..100 {
+        hold(&app, &number.to_string()).await;
+    }
+    let count = async |start: &str| {
+        let sql = format!("SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE '{start}%'");
+        database.sql(&sql).await.parse::<u32>().unwrap()
+    };
+    assert_eq!(count("UPDATE").await, 0);
+    let reads = count("SELECT TIMESTAMPDIFF").await;
+    assert!(reads < 50, "{reads} reads");
+    // A wrong guess costs only a write.
+    hold(&database.app(""), "taken").await;
+    hold(&app, "last").await;
+    is_refused(&app, &mut claim("taken")).await;
+}
+
+/// Repeats the `INSERT` of an acquire later, as a proxy or a retransmission could deliver it.
+pub(crate) async fn a_delayed_insert_grants_nothing_after_its_release_or_a_minute() {
+    const START: u64 = 1_800_000_000;
+    let database = Database::start(&[]).await;
+    let app = database.at(START).await;
+    hold(&database.app(""), "first").await;
+    database.sql("SET GLOBAL log_output = 'TABLE', general_log = ON").await;
+    let mut delayed = hold(&app, "a").await;
+    let insert = database.sql("SELECT argument FROM mysql.general_log WHERE argument LIKE 'INSERT%'").await;
+    let remove_row = "DELETE FROM fencelock_records WHERE name = 'a'";
+    for (delay, holds) in [(59, true), (3600, false)] {
+        database.sql(&format!("{remove_row}; SET timestamp = {}; {insert}", START + delay)).await;
+        assert_eq!(app.inspect(&delayed.name).await.unwrap().is_some(), holds, "after {delay} s");
+    }
+
+    delayed.token = None;
+    delayed.unsure = true;
+    assert_eq!(app.release(&delayed).await.unwrap(), Release::NotHeld);
+    let late = mysql_query(database.server.address(), &format!("SET timestamp = {START}; {insert}")).await;
+    assert!(late.unwrap_err().to_string().contains("Duplicate entry"));
+    assert_eq!(app.inspect(&delayed.name).await.unwrap(), None);
 }

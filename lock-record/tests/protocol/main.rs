@@ -3,6 +3,7 @@
 
 mod driver;
 mod fairness;
+mod new_names;
 mod overload;
 mod scenarios;
 mod store;

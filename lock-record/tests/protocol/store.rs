@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
-const LATENCY: Duration = Duration::from_millis(1);
+pub(crate) const LATENCY: Duration = Duration::from_millis(1);
 
 /// Late in a second, where rounding loses the most.
 const START: Duration = Duration::from_millis(1_800_000_000_900);
@@ -32,6 +32,8 @@ pub(crate) enum Mutation {
 pub(crate) struct State {
     pub(crate) revision: u64,
     pub(crate) conflicts: u32,
+    /// Time that has passed on the server while the clocks of its clients stood still.
+    pub(crate) unnoticed_time: Duration,
     pub(crate) records: HashMap<Key, Row>,
 }
 
@@ -91,7 +93,8 @@ impl Server {
     }
 
     pub(crate) fn now(&self) -> ServerTime {
-        ServerTime::default() + Duration::from_secs((START + self.clock_ahead + self.started.elapsed()).as_secs())
+        let elapsed = self.started.elapsed() + self.state.borrow().unnoticed_time;
+        ServerTime::default() + Duration::from_secs((START + self.clock_ahead + elapsed).as_secs())
     }
 
     pub(crate) fn backend(&self) -> RecordBackend<MemoryStore> {
@@ -200,7 +203,7 @@ impl Store for MemoryStore {
         let timing = if is_delayed { Timing::Delayed } else { Timing::Normal };
         self.request(timing, move |server| {
             let current = server.state.borrow().version(&key);
-            if current != previous {
+            if current != previous || record.create_before.is_some_and(|limit| server.now() >= limit) {
                 server.state.send_modify(|state| state.conflicts += 1);
                 return None;
             }

@@ -254,6 +254,8 @@ fn store(rng: &mut Rng, ttl: Duration) -> Behavior {
     properties.notice = pick(rng, &[Notice::Push, Notice::Poll]);
     properties.can_delete = chance(rng, 70);
     properties.has_cheap_writes = rng.bool();
+    // As on MySQL.
+    properties.creates_with_holders = properties.tokens == TokenSource::Clock && properties.has_cheap_writes;
     Behavior {
         queue: Queue::None,
         notice: properties.notice,

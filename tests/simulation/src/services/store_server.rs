@@ -80,7 +80,8 @@ impl StoreServer {
 
     pub(super) fn read(&self, key: &Key) -> Snapshot<u64> {
         let stored = self.get(key);
-        let lag = if stored.is_none() { up_to(&mut lock(&self.rng), MISSING_RECORD_LAG) } else { Duration::ZERO };
+        let may_lag = stored.is_none() && !self.properties.creates_with_holders;
+        let lag = if may_lag { up_to(&mut lock(&self.rng), MISSING_RECORD_LAG) } else { Duration::ZERO };
         Snapshot::new(ServerTime::from_micros(self.read_clock().as_micros() - lag.as_micros() as u64), stored)
     }
 
@@ -92,6 +93,9 @@ impl StoreServer {
         forced: Forced,
     ) -> Option<Stored<u64>> {
         if self.get(key).map(|stored| stored.version) != previous {
+            return None;
+        }
+        if record.create_before.is_some_and(|limit| self.read_clock() >= limit) {
             return None;
         }
         self.replace(key, Some(record), forced);
