@@ -12,12 +12,13 @@ mod operator;
 mod outage;
 mod redis;
 mod redlock;
+mod round_trips;
 mod sentinel;
 mod zookeeper;
 
 use lock_config::Schemes;
 use lock_lab::{ETCD, Extra, KUBE_APISERVER, MARIADB, MINIO, POSTGRES, REDIS, ZOOKEEPER, tests};
-use lock_matrix::Kind::{self, Etcd, Redis, Redlock, S3, ZooKeeper};
+use lock_matrix::Kind::{self, Etcd, MySql, Postgres, Redis, Redlock, S3, ZooKeeper};
 use lock_matrix::Tests;
 
 /// Returns the schemes of this program when it acts as lockctl.
@@ -78,6 +79,14 @@ pub(crate) fn register(tests: &mut Tests) {
     tests
         .on_servers(fairness::no_wait_among_16_contenders_lasts_two_rounds)
         .except(&[Redlock], "a distant waiter can miss its turns");
+    let direct = &[Redis, Postgres, Etcd];
+    tests.on_servers(round_trips::a_new_name_is_acquired_in_one_round_trip).only(direct).in_ci(direct);
+    let pipelining = &[Redis, Postgres];
+    tests
+        .on_servers(round_trips::the_next_task_acquires_before_the_release_has_a_response)
+        .only(pipelining)
+        .in_ci(pipelining);
+    tests.on_each(round_trips::the_tasks_of_one_client_do_not_starve_another_client).in_ci(&[Redis, Postgres, MySql]);
     tests.on_each(holders::the_suite_runs_on_an_operators_servers).in_ci(&[Redis]);
     tests.on_each(holders::the_count_comes_out_right_even_if_holders_are_killed).in_ci(&[Redis]);
     tests.on_each(holders::the_command_of_a_stopped_holder_is_dead_before_the_next_one_runs).in_ci(&[Redis]);
