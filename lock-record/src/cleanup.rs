@@ -58,7 +58,9 @@ impl<S: Store> Cleanup<S> {
             return;
         }
         let can_forget_highest = key.kind == Kind::Lock && properties.tokens == TokenSource::Revision;
-        if record.is_empty() && (record.highest == 0 || can_forget_highest) {
+        // An empty record has to outlast any creation with a holder that is still in flight.
+        let blocks_creation = key.kind == Kind::Lock && properties.creates_with_holders;
+        if record.is_empty() && !blocks_creation && (record.highest == 0 || can_forget_highest) {
             lock(&self.emptied).insert(key.clone(), EmptyRecord { version: version.clone(), since: Instant::now() });
         } else {
             lock(&self.emptied).remove(key);
