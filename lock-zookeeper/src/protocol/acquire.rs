@@ -90,7 +90,7 @@ impl Acquirer {
         if !claim.may_queue && is_contended(queue, claim).await? {
             return Ok(Some(Attempt::Contended(Contention::new())));
         }
-        // A claim has a token to exceed if its client has acquired the lock recently. The lock then probably has a znode.
+        // A claim has a token to exceed if its client has acquired the lock recently, so its znode probably exists.
         let mut written = if claim.above.is_some() { queue.enqueue(claim).await? } else { None };
         if written.is_none() {
             written = self.containers.create(queue, claim).await?;

@@ -93,7 +93,7 @@ impl<'a> Queue<'a> {
             let child =
                 connection.client.create(path, data.as_bytes(), &CreateMode::EphemeralSequential.with_acls(acls));
             let container = container.await;
-            // The first error matters only if the znode is missing. A user needs no permission to create one that exists.
+            // The first error matters only if the lock has no znode. A user may lack the permission to create one.
             let (stat, number) = match (child.await, &container) {
                 (Err(ClientError::NoNode), Err(error)) if *error != ClientError::NodeExists => {
                     return Err(error.clone());
