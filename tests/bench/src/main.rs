@@ -3,6 +3,9 @@
 
 mod chart;
 mod client;
+mod comparison;
+mod delay;
+mod load;
 mod orders;
 mod peers;
 mod process;
@@ -17,10 +20,9 @@ use std::time::Duration;
 use clap::{Parser, ValueEnum};
 use lock_matrix::Kind;
 
+use crate::load::Load;
 use crate::turns::Turns;
-use crate::workloads::{
-    Settings, burst, contended, held, list, overload, spawn, uncontended, variants, zookeeper_clients,
-};
+use crate::workloads::{Settings, burst, compare, held, list, overload, spawn, variants, zookeeper_clients};
 
 /// Starts servers on loopback, runs each workload on each backend, and prints a Markdown table per workload.
 #[derive(Parser)]
@@ -30,19 +32,26 @@ struct Arguments {
     /// URL schemes, separated by commas [default: all nine backends]
     #[arg(short, long, value_delimiter = ',', value_parser = parse_backend)]
     backends: Vec<Kind>,
-    /// Round trip that a relay adds in front of each server [default: none, and 70ms for burst and overload]
+    /// Round trip that a relay adds in front of each server [default: 1ms for compare, 70ms for burst and
+    /// overload, otherwise none]
     #[arg(long, value_parser = humantime::parse_duration)]
     round_trip: Option<Duration>,
     /// Interval at which etcd's history is compacted
     #[arg(long, default_value = "4s", value_parser = humantime::parse_duration)]
     compaction: Duration,
     /// Number of measured turns of each candidate, after one to warm up
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
     turns: u16,
-    /// Length of a turn [default: 4s for contended, otherwise 500ms]
+    /// Length of a turn [default: 3s for contending clients, otherwise 500ms]
     #[arg(long, value_parser = humantime::parse_duration)]
     turn: Option<Duration>,
-    /// Number of clients in the contended workload
+    /// Loads of the compare workload, separated by commas [default: all]
+    #[arg(long, value_delimiter = ',')]
+    loads: Vec<Load>,
+    /// Number of whole runs of the compare workload, each with new servers
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
+    runs: u16,
+    /// Number of contending clients in the compare workload
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(2..))]
     clients: u16,
     /// Write the throughput relative to the peers to this SVG file
@@ -55,10 +64,8 @@ struct Arguments {
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Workload {
-    /// Separate clients compete for one lock, beside the peer
-    Contended,
-    /// The tasks of one client each have a lock, beside the peer
-    Uncontended,
+    /// Each backend beside its peers, under each load
+    Compare,
     /// The cost of options, shared locks and semaphores
     Variants,
     /// The cost of running the work with `spawn`
@@ -92,26 +99,29 @@ async fn main() {
     }
     let backends = if arguments.backends.is_empty() { Kind::ALL.to_vec() } else { arguments.backends };
     let settings = Settings { backends, round_trip: arguments.round_trip, compaction: arguments.compaction };
-    let turns =
-        |default_length: Duration| Turns { count: arguments.turns, length: arguments.turn.unwrap_or(default_length) };
-    let long_turns = turns(Duration::from_secs(4));
-    let short_turns = turns(Duration::from_millis(500));
+    let turns = Turns { count: arguments.turns, length: arguments.turn.unwrap_or(Duration::from_millis(500)) };
+    let plan = compare::Plan {
+        loads: if arguments.loads.is_empty() { Load::value_variants().to_vec() } else { arguments.loads },
+        runs: arguments.runs,
+        turns: arguments.turns,
+        turn: arguments.turn,
+        clients: arguments.clients,
+    };
     let mut series = Vec::new();
     for workload in arguments.workloads {
         match workload {
-            Workload::Contended => series.push(contended::run(&settings, long_turns, arguments.clients).await),
-            Workload::Uncontended => series.extend(uncontended::run(&settings, short_turns).await),
-            Workload::Variants => variants::run(&settings, short_turns).await,
-            Workload::Spawn => spawn::run(&settings, short_turns).await,
+            Workload::Compare => series = compare::run(&settings, &plan).await,
+            Workload::Variants => variants::run(&settings, turns).await,
+            Workload::Spawn => spawn::run(&settings, turns).await,
             Workload::Held => held::run(&settings).await,
-            Workload::List => list::run(&settings, short_turns).await,
-            Workload::Burst => burst::run(&settings, short_turns).await,
+            Workload::List => list::run(&settings, turns).await,
+            Workload::Burst => burst::run(&settings, turns).await,
             Workload::Overload => overload::run(&settings).await,
             Workload::ZookeeperClients => tokio::task::spawn_blocking(zookeeper_clients::run).await.unwrap(),
         }
         println!();
     }
     if let Some(path) = arguments.chart {
-        std::fs::write(path, chart::draw(&settings.backends, &series)).unwrap();
+        std::fs::write(path, chart::draw(&series)).unwrap();
     }
 }

@@ -7,6 +7,8 @@ use lock_matrix::{Access, Deployment, Kind, Options};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::delay;
+
 /// For this long after a Redlock server starts, its vote counts only if all servers agree.
 const REDLOCK_WARM_UP: Duration = Duration::from_secs(62);
 
@@ -17,6 +19,7 @@ pub(crate) struct Service {
     pub(crate) deployment: Deployment,
     /// The servers that clients connect to.
     pub(crate) access: Access,
+    all_ports: Vec<u16>,
     _compaction: JoinSet<()>,
 }
 
@@ -36,13 +39,13 @@ impl Service {
         let settings: &[&str] = match kind {
             Kind::Etcd => &["--unsafe-no-fsync=false"],
             Kind::ZooKeeper => &["forceSync=yes"],
-            Kind::MySql => &["--max-connections=1000"],
+            Kind::MySql => &["--max-connections=2000"],
             _ => &[],
         };
         let settings = &[settings, further].concat();
         let is_large = matches!(kind, Kind::Etcd | Kind::ZooKeeper);
         let environment = &[("JVMFLAGS", "-XX:TieredStopAtLevel=4 -Xmx512m")];
-        let options = Options { round_trip, is_large, settings, environment, ..Options::default() };
+        let options = Options { is_large, settings, environment, ..Options::default() };
         let deployment = Deployment::start_with(kind, options).await.unwrap();
         let mut compaction = JoinSet::new();
         match kind {
@@ -52,7 +55,13 @@ impl Service {
             Kind::Redlock => sleep(REDLOCK_WARM_UP).await,
             _ => {}
         }
-        Self { access: deployment.access.clone(), deployment, _compaction: compaction }
+        let mut access = deployment.access.clone();
+        if let Some(round_trip) = round_trip.filter(|round_trip| !round_trip.is_zero()) {
+            assert!(kind != Kind::RedisCluster, "a cluster would redirect its clients past the relays");
+            let relays = deployment.addresses().into_iter().map(|server| delay::start(server, round_trip));
+            access.ports = relays.map(|relay| relay.port()).collect();
+        }
+        Self { all_ports: access.ports.clone(), access, deployment, _compaction: compaction }
     }
 
     /// Makes all clients that are created from now on connect to the same server of an etcd or ZooKeeper cluster. With
@@ -61,6 +70,10 @@ impl Service {
         if matches!(self.deployment.kind, Kind::Etcd | Kind::ZooKeeper) {
             self.access.ports.truncate(1);
         }
+    }
+
+    pub(crate) fn use_all_members(&mut self) {
+        self.access.ports.clone_from(&self.all_ports);
     }
 
     /// Returns the `HOST:PORT` of each server.

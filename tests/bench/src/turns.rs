@@ -35,15 +35,6 @@ pub(crate) fn ratio(values: &[f64], reference: &[f64]) -> f64 {
     median(values.iter().zip(reference).map(|(value, reference)| value / reference))
 }
 
-/// Returns the [`ratio`] of fencelock's rates to its peer's, or `None` if there is no peer. `rates` has fencelock's
-/// rates first, and then the peer's.
-pub(crate) fn ratio_to_peer(rates: &[Vec<f64>]) -> Option<f64> {
-    match rates {
-        [fencelock, peer] => Some(ratio(fencelock, peer)),
-        _ => None,
-    }
-}
-
 /// Returns NaN if there are no values.
 pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     let mut values = Vec::from_iter(values);

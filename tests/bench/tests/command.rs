@@ -17,25 +17,28 @@ fn bench(arguments: &str, chart: &Path) -> Output {
 fn it_prints_the_tables_of_the_performance_page_and_draws_their_ratios() {
     let directory = tempfile::tempdir().unwrap();
     let chart = directory.path().join("chart.svg");
-    let output =
-        bench("contended uncontended variants spawn --backends file --clients 2 --turns 1 --turn 100ms", &chart);
+    let output = bench("compare variants spawn --backends file --runs 1 --turns 1 --turn 100ms", &chart);
     assert!(output.status.success(), "{output:?}");
     let printed = String::from_utf8(output.stdout).unwrap();
     let tables = Vec::from_iter(printed.split_terminator("\n\n").map(|table| Vec::from_iter(table.lines())));
-    assert_eq!(tables.len(), 4, "{printed}");
+    assert_eq!(tables.len(), 7, "{printed}");
     for table in &tables {
         let [head, _, row] = table[..] else { panic!("{printed}") };
         assert!(include_str!("../../../docs/backends/performance.md").contains(head), "{head}");
         assert!(row.starts_with("| file |") && row.split('|').count() == head.split('|').count(), "{printed}");
     }
-    let ratio = tables[0][2].split(" | ").nth(3).unwrap();
+    let [_, _, rates, ratio, ..] = Vec::from_iter(tables[0][2].split(" | "))[..] else { panic!("{printed}") };
+    let [own, peer] = <[_; 2]>::from(rates.split_once(" / ").unwrap()).map(|rate| rate.parse::<f64>().unwrap());
+    // Each of the three figures is rounded.
+    let quotients = (own - 0.5) / (peer + 0.5) - 0.005..=(own + 0.5) / (peer - 0.5) + 0.005;
+    assert!(quotients.contains(&ratio.parse().unwrap()), "{printed}");
     assert!(std::fs::read_to_string(chart).unwrap().contains(&format!(">{ratio}</text>")), "{ratio}");
 }
 
 #[test]
 fn an_unknown_backend_is_refused_with_the_valid_ones() {
     let directory = tempfile::tempdir().unwrap();
-    let output = bench("contended --backends consul", &directory.path().join("chart.svg"));
+    let output = bench("compare --backends consul", &directory.path().join("chart.svg"));
     assert_eq!(output.status.code(), Some(2));
     assert!(String::from_utf8(output.stderr).unwrap().contains("expected one of file, redis, redlock"));
 }

@@ -1,11 +1,10 @@
-//! Each workload prints one table.
+//! Each workload prints its tables.
 pub(crate) mod burst;
-pub(crate) mod contended;
+pub(crate) mod compare;
 pub(crate) mod held;
 pub(crate) mod list;
 pub(crate) mod overload;
 pub(crate) mod spawn;
-pub(crate) mod uncontended;
 pub(crate) mod variants;
 pub(crate) mod zookeeper_clients;
 

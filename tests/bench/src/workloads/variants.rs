@@ -8,7 +8,8 @@ use lock_core::{LockClient, LockGuard, async_trait};
 use tokio::runtime::Handle;
 
 use super::Settings;
-use crate::client::{Client, Held, uncontended_rate};
+use crate::client::{Client, Held};
+use crate::load::Load;
 use crate::service::Service;
 use crate::table::{print_head, print_row};
 use crate::turns::{Turns, ratio};
@@ -38,7 +39,7 @@ pub(crate) async fn run(settings: &Settings, turns: Turns) {
             candidates.push(Arc::new(Reader::beside(0, &client).await));
             candidates.push(Arc::new(Reader::beside(OTHER_READERS, &client).await));
         }
-        let rates = turns.take(&candidates, async |client| uncontended_rate(client, 1, turns.length).await).await;
+        let rates = turns.take(&candidates, async |client| Load::OneTask.rate(client, turns.length).await).await;
 
         let (baseline, variants) = rates.split_first().unwrap();
         let mut cells = Vec::from_iter(variants.iter().map(|variant| format!("{:.1}", ratio(baseline, variant))));

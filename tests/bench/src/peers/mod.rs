@@ -1,5 +1,7 @@
-//! The peers that fencelock is compared with. A backend's peer is the service's built-in lock, or the best-known Rust
-//! lock client for that service. No peer extends a lock or issues a fencing token.
+//! The peers that fencelock is compared with: a service's built-in lock, the best-known Rust lock client for it, or a
+//! common recipe. As used here, no peer extends a lock or issues a fencing token.
+mod lease_row;
+
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
@@ -16,6 +18,7 @@ use tokio::task::spawn_blocking;
 use tokio_postgres::{Config, NoTls, Statement};
 use zookeeper_client::{Acls, CreateMode, LockPrefix};
 
+use self::lease_row::{Database, LeaseRows};
 use crate::client::{Client, Held};
 use crate::service::Service;
 
@@ -25,40 +28,95 @@ const TTL: Duration = Duration::from_secs(30);
 /// The same number of connections that a fencelock client opens to MySQL.
 const MYSQL_CONNECTIONS: usize = 4;
 
-/// Returns the name of a backend's peer, if it has one.
-pub(crate) fn name(kind: Kind) -> Option<&'static str> {
-    match kind {
-        Kind::File => Some("flock(2)"),
-        Kind::Redis | Kind::Redlock => Some("rslock"),
-        Kind::Etcd => Some("lock service"),
-        Kind::ZooKeeper => Some("zookeeper-client"),
-        Kind::Postgres => Some("advisory lock"),
-        Kind::MySql => Some("GET_LOCK"),
-        _ => None,
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Peer {
+    Flock,
+    Rslock,
+    LockService,
+    Recipe,
+    LeaseRow,
+    AdvisoryLock,
+    NamedLock,
+}
+
+impl Peer {
+    pub(crate) fn of(kind: Kind) -> &'static [Self] {
+        match kind {
+            Kind::File => &[Self::Flock],
+            Kind::Redis | Kind::Redlock => &[Self::Rslock],
+            Kind::Etcd => &[Self::LockService],
+            Kind::ZooKeeper => &[Self::Recipe],
+            Kind::Postgres => &[Self::LeaseRow, Self::AdvisoryLock],
+            Kind::MySql => &[Self::LeaseRow, Self::NamedLock],
+            _ => &[],
+        }
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Flock => "flock(2)",
+            Self::Rslock => "rslock",
+            Self::LockService => "lock service",
+            Self::Recipe => "zookeeper-client",
+            Self::LeaseRow => "lease row",
+            Self::AdvisoryLock => "advisory lock",
+            Self::NamedLock => "GET_LOCK",
+        }
+    }
+
+    /// Returns what fencelock provides and this peer does not, as the benchmark uses it.
+    pub(crate) fn lacks(self) -> &'static str {
+        match self {
+            Self::Flock => "a lease, tokens",
+            Self::Rslock | Self::LeaseRow => "tokens, a queue, renewal",
+            Self::LockService => "a lease per lock, renewal",
+            Self::Recipe => "tokens, a confirmed release",
+            Self::AdvisoryLock | Self::NamedLock => "a lease, tokens, durability",
+        }
+    }
+
+    /// Returns `false` if a lock is only in memory, and ends with its connection or process.
+    pub(crate) fn stores_lease(self) -> bool {
+        !matches!(self, Self::Flock | Self::AdvisoryLock | Self::NamedLock)
+    }
+
+    /// Returns whether a client's second acquire of a lock succeeds. Each competing task then needs its own client.
+    pub(crate) fn is_reentrant(self) -> bool {
+        matches!(self, Self::LockService | Self::AdvisoryLock | Self::NamedLock)
+    }
+
+    pub(crate) async fn connect(self, service: &Service) -> Arc<dyn Client> {
+        let url = service.url();
+        match self {
+            Self::Flock => {
+                let lock_directory = PathBuf::from(url.strip_prefix("file:").unwrap());
+                Arc::new(Flock { directory: lock_directory.parent().unwrap().to_owned() })
+            }
+            Self::Rslock => {
+                let urls = service.addresses().into_iter().map(|address| format!("redis://{address}"));
+                Arc::new(rslock::LockManager::new(urls.collect()))
+            }
+            Self::LockService => Arc::new(LockService::connect(&service.addresses()).await),
+            Self::Recipe => {
+                let connector = zookeeper_client::Client::connector().with_session_timeout(TTL);
+                Arc::new(connector.connect(&service.access.hosts()).await.unwrap())
+            }
+            Self::LeaseRow if service.deployment.kind == Kind::Postgres => {
+                Arc::new(LeaseRows::connect(Database::Postgres { address: service.access.hosts() }).await)
+            }
+            Self::LeaseRow => Arc::new(LeaseRows::connect(Database::MySql { url }).await),
+            Self::AdvisoryLock => Arc::new(AdvisoryLocks::connect(&service.access.hosts()).await),
+            Self::NamedLock => Arc::new(NamedLocks::connect(&url).await),
+        }
     }
 }
 
-/// Connects a client of the backend's peer, if it has one.
-pub(crate) async fn connect(service: &Service) -> Option<Arc<dyn Client>> {
-    let url = service.url();
-    Some(match service.deployment.kind {
-        Kind::File => {
-            let lock_directory = PathBuf::from(url.strip_prefix("file:").unwrap());
-            Arc::new(Flock { directory: lock_directory.parent().unwrap().to_owned() })
-        }
-        Kind::Redis | Kind::Redlock => {
-            let urls = service.addresses().into_iter().map(|address| format!("redis://{address}"));
-            Arc::new(rslock::LockManager::new(urls.collect()))
-        }
-        Kind::Etcd => Arc::new(LockService::connect(&service.addresses()).await),
-        Kind::ZooKeeper => {
-            let connector = zookeeper_client::Client::connector().with_session_timeout(TTL);
-            Arc::new(connector.connect(&service.access.hosts()).await.unwrap())
-        }
-        Kind::Postgres => Arc::new(AdvisoryLocks::connect(&service.access.hosts()).await),
-        Kind::MySql => Arc::new(NamedLocks::connect(&url).await),
-        _ => return None,
-    })
+async fn connect_to_postgres(address: &str) -> tokio_postgres::Client {
+    let stream = TcpStream::connect(address).await.unwrap();
+    stream.set_nodelay(true).unwrap();
+    let (client, connection) = Config::new().user("postgres").connect_raw(stream, NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client
 }
 
 /// flock(2) on one file for each lock.
@@ -136,10 +194,7 @@ struct AdvisoryLocks {
 
 impl AdvisoryLocks {
     async fn connect(address: &str) -> Self {
-        let stream = TcpStream::connect(address).await.unwrap();
-        stream.set_nodelay(true).unwrap();
-        let (client, connection) = Config::new().user("postgres").connect_raw(stream, NoTls).await.unwrap();
-        tokio::spawn(connection);
+        let client = connect_to_postgres(address).await;
         let lock = client.prepare("SELECT pg_advisory_lock(hashtext($1))").await.unwrap();
         let unlock = client.prepare("SELECT pg_advisory_unlock(hashtext($1))").await.unwrap();
         Self { client: Arc::new(client), lock, unlock }
