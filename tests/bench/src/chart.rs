@@ -9,7 +9,7 @@ use crate::table::backend_name;
 
 // All lengths are in pixels.
 const LABELS_WIDTH: usize = 250;
-const PANEL_WIDTH: usize = 136;
+const PANEL_WIDTH: usize = 150;
 const ROW_HEIGHT: usize = 36;
 const BAR_HEIGHT: usize = 16;
 const HEADER_HEIGHT: usize = 74;
