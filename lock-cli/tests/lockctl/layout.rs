@@ -50,7 +50,9 @@ async fn the_backends_fit_the_terminal_and_their_values_are_explained() {
     assert!(headings.eq(backends.iter().map(|backend| backend["scheme"].as_str().unwrap())), "{shown}");
     for backend in backends {
         for field in ["scope", "fencing", "order", "restart"] {
-            assert!(shown.contains(&format!(" {}: ", backend[field].as_str().unwrap())), "{field}: {shown}");
+            let is_best_effort = field == "order" && backend["has_best_effort_order"] == true;
+            let value = if is_best_effort { "best effort" } else { backend[field].as_str().unwrap() };
+            assert!(shown.contains(&format!(" {value}: ")), "{field}: {shown}");
         }
     }
     on_terminal(&locks, 80, "backends --compare file memory").await;

@@ -43,11 +43,7 @@ pub(crate) async fn tokens_order_and_waits_are_the_declared_ones() {
             other => panic!("{name}: {other}"),
         };
         // A queue that gives no guarantee is declared as no order.
-        let order = match (declared.order, name) {
-            (Order::Fifo, _) => "FIFO",
-            (_, "file") => "none",
-            _ => "best effort",
-        };
+        let order = if declared.order == Order::Fifo { "FIFO" } else { "best effort" };
         let wait = format!("{} s", declared.longest_life(Duration::from_secs(30)).as_millis() as f64 / 1000.0);
         let row = [name, tokens, order, &wait];
         assert!(rows.iter().any(|documented| documented[..row.len()] == row), "{PAGE} lacks {row:?}");
