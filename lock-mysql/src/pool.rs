@@ -16,7 +16,7 @@ use lock_net::{ConnectionLog, first_success};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::abandoned::Abandoned;
+use crate::abandoned::{Abandoned, Access};
 use crate::connection::{Response, Row};
 use crate::dial::Dialer;
 use crate::error::{LOCK_WAIT_TIMEOUT, code, concerns_one_statement, invalid_response};
@@ -49,6 +49,7 @@ const MAX_IDLE: Duration = Duration::from_secs(5);
 
 struct Call {
     sql: String,
+    access: Access,
     max_connections: usize,
     timeout: Duration,
     scope: CallScope,
@@ -116,14 +117,14 @@ impl Pool {
 
     /// Runs a statement at most once.
     pub(crate) async fn execute(self: &Arc<Self>, sql: &str) -> Result<Response> {
-        self.call(sql, MAX_CONNECTIONS, &Arc::default()).await
+        self.call(sql, Access::Write, MAX_CONNECTIONS, &Arc::default()).await
     }
 
     /// Runs a read, and resends it if its connection fails or is slow. Every lock operation starts with a read.
     pub(crate) async fn query(self: &Arc<Self>, sql: &str) -> Result<Vec<Row>> {
         let has_response = &Arc::default();
         let send = |max_connections| async move {
-            match self.call(sql, max_connections, has_response).await {
+            match self.call(sql, Access::Read, max_connections, has_response).await {
                 // The connection has failed during the request, so the other copy may still succeed.
                 Err(error) if !error.had_no_effect() => Err(error),
                 final_result => Ok(final_result),
@@ -147,20 +148,22 @@ impl Pool {
     pub(crate) fn disconnect(&self) {
         let mut state = lock(&self.state);
         state.idle.clear();
-        state.abandoned.sessions.clear();
+        state.abandoned.forget(Access::Write);
         state.generation += 1;
     }
 
     async fn call(
         self: &Arc<Self>,
         sql: &str,
+        access: Access,
         max_connections: usize,
         has_response: &Arc<AtomicBool>,
     ) -> Result<Response> {
         let (reply, receiver) = oneshot::channel();
         let timeout = self.dialer.timeouts.response();
         let has_response = Arc::clone(has_response);
-        let call = Call { sql: sql.into(), max_connections, timeout, scope: CallScope::current(), has_response, reply };
+        let scope = CallScope::current();
+        let call = Call { sql: sql.into(), access, max_connections, timeout, scope, has_response, reply };
         self.dispatch_after(|state| state.queue.push_back(call));
         let response = receiver.await.map_err(|_| Error::new(ErrorKind::Unavailable, "the request was aborted"))?;
         let is_progress = match &response {
@@ -264,7 +267,9 @@ impl Pool {
                 state.generation += 1;
             }
             if responses.iter().any(has_changed_rows) {
-                state.abandoned.sessions.clear();
+                state.abandoned.forget(Access::Write);
+            } else if responses.iter().any(Result::is_ok) {
+                state.abandoned.forget(Access::Read);
             }
             match result {
                 Ok(()) if state.generation == generation => state.idle.push(ParkedSession::new(session)),
@@ -273,7 +278,8 @@ impl Pool {
                 Err(error) => {
                     state.idle.clear();
                     if has_timed_out {
-                        state.abandoned.sessions.push(ParkedSession::new(session));
+                        let access = calls.iter().map(|call| call.access).max();
+                        state.abandoned.add(session, access.unwrap_or(Access::Write));
                     } else {
                         drop(session);
                     }

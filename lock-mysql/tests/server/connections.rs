@@ -87,6 +87,22 @@ pub(crate) async fn commits_that_wait_for_a_replica_do_not_use_up_the_connection
     extends(&app, &held).await;
 }
 
+/// An observer never writes, so its reads have to show that the server is not stuck.
+pub(crate) async fn reads_that_the_network_lost_do_not_delay_later_connections() {
+    let database = Database::start(&[]).await;
+    let held = hold(&database.app(""), "a").await;
+    let relay = Relay::to(database.server.address()).await.unwrap();
+    let app = backend(&format!("mysql://app:s3cret@{}/shop", relay.address()));
+    let mut timeouts = Timeouts::default();
+    timeouts.op_timeout = Duration::from_secs(2);
+    app.set_timeouts(timeouts);
+    // Each round abandons a connection. The backoff would exceed the length of a round from the fifth one on.
+    for _ in 0..9 {
+        assert!(app.inspect(&held.name).await.unwrap().is_some());
+        relay.forget();
+    }
+}
+
 pub(crate) async fn a_delayed_write_does_not_restore_a_released_grant() {
     let database = Database::start(&[]).await;
     let app = database.app("");

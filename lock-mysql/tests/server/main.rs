@@ -25,6 +25,7 @@ fn main() -> ExitCode {
         connections::waiters_and_cancelled_calls_leave_a_holder_its_only_connection,
         connections::a_row_that_a_transaction_blocks_fails_only_its_own_lock,
         connections::commits_that_wait_for_a_replica_do_not_use_up_the_connections,
+        connections::reads_that_the_network_lost_do_not_delay_later_connections,
         connections::a_delayed_write_does_not_restore_a_released_grant,
         gates::the_clients_of_a_busy_lock_wait_at_its_gate_and_then_close_it,
         gates::a_busy_gate_starves_no_reader_newcomer_or_cancelling_client,
