@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use crate::dial::Dialer;
 use crate::dispatcher::Dispatcher;
 use crate::listener::Listener;
+use crate::parking::{Parked, Parking};
 use crate::{PostgresConfig, inspect, preflight, protocol, watch, watermark};
 
 /// How long `close` waits for the connections to end. Locks are not affected if a connection takes longer.
@@ -23,6 +24,7 @@ pub struct PostgresBackend {
     dialer: Arc<Dialer>,
     dispatcher: Arc<Dispatcher>,
     listener: Arc<Listener>,
+    parking: Parking,
 }
 
 // The compiler does not derive these auto traits, because the backend contains tokio's locks and channels. The backend
@@ -37,7 +39,8 @@ impl PostgresBackend {
         let dialer = Arc::new(Dialer::new(config));
         let dispatcher = Arc::new(Dispatcher::new(Arc::clone(&dialer)));
         let listener = Arc::new(Listener::new(Arc::clone(&dialer), Arc::clone(&dispatcher)));
-        let backend = Self { dialer, dispatcher, listener };
+        let parking = Parking::new(Arc::clone(&dialer), Arc::clone(&dispatcher), Arc::clone(&listener));
+        let backend = Self { dialer, dispatcher, listener, parking };
         backend.set_timeouts(Timeouts::default());
         backend
     }
@@ -68,11 +71,11 @@ impl Backend for PostgresBackend {
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
-        protocol::acquire(&self.dispatcher, claim).await
+        protocol::acquire(&self.dispatcher, &self.parking, claim).await
     }
 
     async fn try_acquire_shared(&self, claim: &Claim) -> Result<Attempt> {
-        protocol::acquire(&self.dispatcher, claim).await
+        protocol::acquire(&self.dispatcher, &self.parking, claim).await
     }
 
     async fn extend(&self, claim: &Claim) -> Result<Extension> {
@@ -80,7 +83,7 @@ impl Backend for PostgresBackend {
     }
 
     async fn release(&self, claim: &Claim) -> Result<Release> {
-        protocol::release(&self.dispatcher, claim).await
+        protocol::release(&self.dispatcher, &self.parking, claim).await
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
@@ -94,6 +97,10 @@ impl Backend for PostgresBackend {
     }
 
     async fn watch(&self, claim: &Claim, what: Watching) {
+        let is_queued = what == Watching::Turn && claim.may_queue;
+        if is_queued && self.parking.park(claim).await == Parked::Ready {
+            return;
+        }
         watch::watch(&self.dispatcher, &self.listener, claim, what).await;
     }
 

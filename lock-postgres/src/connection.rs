@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join3;
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::{StreamStatus, TooLarge};
 use tokio::sync::{mpsc, oneshot};
@@ -90,15 +91,7 @@ impl Connection {
     pub(crate) async fn execute(&mut self, statement: &Statement, limit: Duration) -> Result<Vec<Row>> {
         let started = Instant::now();
         let sql = abandoned_statements::tag(&statement.sql, limit);
-        let result = if statement.is_script {
-            self.client.batch_execute(&sql).await.map(|()| Vec::new())
-        } else if statement.is_frequent && self.is_direct {
-            self.execute_prepared(sql, statement).await
-        } else {
-            let typed_values =
-                statement.parameters.iter().map(|parameter| (parameter.value(), parameter.sql_type.clone()));
-            self.client.query_typed(&sql, &Vec::from_iter(typed_values)).await
-        };
+        let result = self.send(sql, statement).await;
         self.latency = started.elapsed();
 
         let is_unreplicated = self.is_unreplicated.swap(false, Ordering::SeqCst);
@@ -111,28 +104,55 @@ impl Connection {
         })
     }
 
-    /// Executes a statement in its prepared form, and prepares it first if necessary.
+    /// Sends a statement between its scripts, and first prepares it if that is worthwhile.
     ///
     /// The prepared form is taken out of the cache, and put back only after a success. A statement that fails is
     /// therefore prepared again next time, in case the procedure that it calls has been replaced.
-    async fn execute_prepared(
-        &mut self,
-        sql: String,
+    async fn send(&mut self, sql: String, statement: &Statement) -> Result<Vec<Row>, tokio_postgres::Error> {
+        let mut prepared = self.prepared.remove(&sql);
+        if prepared.is_none() && statement.is_frequent && self.is_direct {
+            let types = Vec::from_iter(statement.parameters.iter().map(|parameter| parameter.sql_type.clone()));
+            prepared = Some(self.client.prepare_typed(&sql, &types).await?);
+        }
+
+        // tokio-postgres pipelines requests in the order in which they are first polled.
+        let before = self.run_script(statement.before.as_deref());
+        let query = self.query(&sql, prepared.as_ref(), statement);
+        let after = self.run_script(statement.after.as_deref());
+        // An error of the last script is ignored, since it says nothing about the statement.
+        let (before, rows, _) = join3(before, query, after).await;
+        before?;
+        let rows = rows?;
+
+        if let Some(prepared) = prepared {
+            if self.prepared.len() == MAX_PREPARED {
+                self.prepared.clear();
+            }
+            self.prepared.insert(sql, prepared);
+        }
+        Ok(rows)
+    }
+
+    async fn query(
+        &self,
+        sql: &str,
+        prepared: Option<&tokio_postgres::Statement>,
         statement: &Statement,
     ) -> Result<Vec<Row>, tokio_postgres::Error> {
-        let prepared = if let Some(prepared) = self.prepared.remove(&sql) {
-            prepared
-        } else {
-            let types = Vec::from_iter(statement.parameters.iter().map(|parameter| parameter.sql_type.clone()));
-            self.client.prepare_typed(&sql, &types).await?
-        };
-        let values = Vec::from_iter(statement.parameters.iter().map(Parameter::value));
-        let rows = self.client.query(&prepared, &values).await?;
-        if self.prepared.len() == MAX_PREPARED {
-            self.prepared.clear();
+        if statement.is_script {
+            return self.client.batch_execute(sql).await.map(|()| Vec::new());
         }
-        self.prepared.insert(sql, prepared);
-        Ok(rows)
+        if let Some(prepared) = prepared {
+            let values = Vec::from_iter(statement.parameters.iter().map(Parameter::value));
+            return self.client.query(prepared, &values).await;
+        }
+        let typed_values = statement.parameters.iter().map(|parameter| (parameter.value(), parameter.sql_type.clone()));
+        self.client.query_typed(sql, &Vec::from_iter(typed_values)).await
+    }
+
+    async fn run_script(&self, sql: Option<&str>) -> Result<(), tokio_postgres::Error> {
+        let Some(sql) = sql else { return Ok(()) };
+        self.client.batch_execute(sql).await
     }
 
     pub(crate) fn is_closed(&self) -> bool {

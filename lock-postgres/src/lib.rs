@@ -30,6 +30,7 @@
 
 mod abandoned_statements;
 mod backend;
+mod bell;
 mod config;
 mod connection;
 mod dial;
@@ -40,6 +41,7 @@ mod inspect;
 mod install;
 mod listener;
 mod operation;
+mod parking;
 mod pending_logins;
 mod permissions;
 mod preflight;

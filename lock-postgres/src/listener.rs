@@ -1,15 +1,16 @@
-//! Receives notifications on a second connection, for as long as there are watches.
+//! Receives notifications on a second connection, for as long as there are watches. While no waiter needs them, it
+//! lends the connection to parked acquires.
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lock_core::internal::lock;
 use lock_core::{Error, ErrorKind, OwnerId, Result};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
-use tokio_postgres::Notification;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_postgres::types::Type;
+use tokio_postgres::{Notification, Row};
 
 use crate::connection::Connection;
 use crate::dial::Dialer;
@@ -22,7 +23,7 @@ const CHANNEL: &str = "fencelock";
 /// How long `connect` waits for its test notification, once the statement that sends it has committed.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often the listener pings the server. If no watch is left at that time, it closes the connection instead.
+/// How often the listener pings the server. If the connection is no longer in use, it closes it instead.
 const PING_INTERVAL: Duration = Duration::from_secs(15);
 
 /// How long the listener waits before it reconnects after a connection has failed or ended.
@@ -46,12 +47,30 @@ pub(crate) struct Listener {
 struct State {
     /// The watches, by the payload that they wait for.
     topics: HashMap<String, watch::Sender<()>>,
+    /// How many of the watches belong to waiters. Those cannot afford a delayed notification.
+    waiters: usize,
+    /// Accepts the next loan. It is `None` during a loan, and closed once its connection has ended.
+    offer: Option<oneshot::Sender<Loan>>,
     task: Option<AbortHandle>,
+}
+
+impl State {
+    fn is_lendable(&self) -> bool {
+        self.waiters == 0 && self.offer.as_ref().is_some_and(|offer| !offer.is_closed())
+    }
+}
+
+/// A statement for the listening connection. The server delivers no notifications while it executes.
+struct Loan {
+    statement: Statement,
+    limit: Duration,
+    reply: oneshot::Sender<Result<Vec<Row>>>,
 }
 
 pub(crate) struct Subscription<'a> {
     listener: &'a Listener,
     topic: String,
+    is_waiter: bool,
     notified: watch::Receiver<()>,
     is_listening: watch::Receiver<bool>,
 }
@@ -67,7 +86,7 @@ impl Listener {
         Self { dialer, dispatcher, state: Mutex::default(), is_listening: watch::Sender::new(false) }
     }
 
-    pub(crate) fn subscribe(self: &Arc<Self>, topic: String) -> Subscription<'_> {
+    pub(crate) fn subscribe(self: &Arc<Self>, topic: String, is_waiter: bool) -> Subscription<'_> {
         let mut state = lock(&self.state);
         let is_running = state.task.as_ref().is_some_and(|task| !task.is_finished());
         if self.dialer.config.listens && !is_running {
@@ -75,7 +94,32 @@ impl Listener {
             state.task = Some(tokio::spawn(Arc::clone(self).run()).abort_handle());
         }
         let notified = state.topics.entry(topic.clone()).or_default().subscribe();
-        Subscription { listener: self, topic, notified, is_listening: self.is_listening.subscribe() }
+        state.waiters += usize::from(is_waiter);
+        Subscription { listener: self, topic, is_waiter, notified, is_listening: self.is_listening.subscribe() }
+    }
+
+    pub(crate) fn is_lendable(&self) -> bool {
+        lock(&self.state).is_lendable()
+    }
+
+    /// Returns whether notifications may be delayed. No new loan starts while a waiter has a subscription.
+    pub(crate) fn is_lent(&self) -> bool {
+        lock(&self.state).offer.is_none()
+    }
+
+    /// Executes a statement on the listening connection, at most once. Returns `None` if that is not available, or is
+    /// closed before the response.
+    pub(crate) async fn lend(&self, statement: Statement, limit: Duration) -> Option<Result<Vec<Row>>> {
+        let offer = {
+            let mut state = lock(&self.state);
+            if !state.is_lendable() {
+                return None;
+            }
+            state.offer.take()?
+        };
+        let (reply, response) = oneshot::channel();
+        offer.send(Loan { statement, limit, reply }).ok()?;
+        response.await.ok()
     }
 
     /// Closes the connection. A later subscription opens another one.
@@ -155,23 +199,38 @@ impl Listener {
         }
     }
 
-    /// Wakes the watches that each notification is for. Returns when the connection fails, when no watch is left, or
-    /// when the main connection has moved to another server.
+    /// Wakes the watches that each notification is for, and executes loans. Returns when the connection fails, when it
+    /// is no longer in use, or when the main connection has moved to another server.
     async fn receive(&self, mut receiver: Receiver) {
         let first_server = self.dispatcher.server();
+        let mut next_loan = self.offer();
         loop {
             let next_ping = Instant::now() + PING_INTERVAL;
-            while let Ok(received) = timeout_at(next_ping, receiver.notifications.recv()).await {
-                // The channel ends when the connection closes.
-                let Some(notification) = received else { return };
-                if let Some(topic) = lock(&self.state).topics.get(notification.payload()) {
-                    topic.send_replace(());
+            let mut was_lent = false;
+            loop {
+                tokio::select! {
+                    received = receiver.notifications.recv() => {
+                        // The channel ends when the connection closes.
+                        let Some(notification) = received else { return };
+                        if let Some(topic) = lock(&self.state).topics.get(notification.payload()) {
+                            topic.send_replace(());
+                        }
+                    }
+                    loan = &mut next_loan => {
+                        let Ok(Loan { statement, limit, reply }) = loan else { return };
+                        let response = timeout(limit, receiver.connection.execute(&statement, limit)).await;
+                        let Ok(result) = response else { return };
+                        was_lent = true;
+                        next_loan = self.offer();
+                        let _ = reply.send(result);
+                    }
+                    () = sleep_until(next_ping) => break,
                 }
             }
 
             let has_moved = self.dispatcher.server().is_some_and(|server| Some(server) != first_server);
-            let is_obsolete = has_moved || lock(&self.state).topics.is_empty();
-            if is_obsolete {
+            let is_unused = !was_lent && lock(&self.state).topics.is_empty();
+            if has_moved || is_unused {
                 return;
             }
             let ping = self.run_script(&mut receiver, "SELECT".to_owned()).await;
@@ -179,6 +238,12 @@ impl Listener {
                 return;
             }
         }
+    }
+
+    fn offer(&self) -> oneshot::Receiver<Loan> {
+        let (offer, next_loan) = oneshot::channel();
+        lock(&self.state).offer = Some(offer);
+        next_loan
     }
 
     async fn run_script(&self, receiver: &mut Receiver, sql: String) -> Result<()> {
@@ -232,6 +297,7 @@ impl Subscription<'_> {
 impl Drop for Subscription<'_> {
     fn drop(&mut self) {
         let mut state = lock(&self.listener.state);
+        state.waiters -= usize::from(self.is_waiter);
         // The last subscription to a topic removes the topic. For that, `notified` has to be dropped while the mutex is
         // held, so it is swapped for a placeholder here. Otherwise two concurrent drops could each see the other's
         // receiver, and neither would remove the topic.

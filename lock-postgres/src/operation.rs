@@ -7,8 +7,9 @@ use lock_core::{Claim, FencingToken, LockName, Mode, Result};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
+use crate::bell;
 use crate::error::{column, invalid_response};
-use crate::statement::{RESEND_AFTER, Statement, timeout_setting};
+use crate::statement::{RESEND_AFTER, Statement, micros, timeout_setting};
 
 /// The number of stripes over which the names are spread. Each stripe is a row of `lock_stripes`.
 const STRIPES: u32 = 1024;
@@ -31,7 +32,7 @@ pub(crate) struct Operation {
 pub(crate) enum Action {
     Acquire { ttl: Duration, may_queue: bool, above: Option<FencingToken>, about: String },
     Extend { ttl: Duration },
-    Release { needs_tombstone: bool },
+    Release { needs_tombstone: bool, rings_bell: bool },
     ForceRelease { only: Option<FencingToken> },
     Watch { event: Event, is_listening: bool },
 }
@@ -111,8 +112,12 @@ impl Operation {
         }
     }
 
+    fn rings_bell(&self) -> bool {
+        matches!(self.action, Action::Release { rings_bell: true, .. })
+    }
+
     fn creates_schema(&self) -> bool {
-        matches!(self.action, Action::Acquire { .. } | Action::Release { needs_tombstone: true })
+        matches!(self.action, Action::Acquire { .. } | Action::Release { needs_tombstone: true, .. })
     }
 
     /// Returns the outcome in a database without the schema, where every lock is free.
@@ -131,8 +136,9 @@ impl Operation {
 pub(crate) fn call(operations: &[Operation], sweep: bool, timeout: Duration) -> Statement {
     let resend_after = operations.iter().map(Operation::resend_after).min().unwrap_or(RESEND_AFTER);
     let creates_schema = operations.iter().any(Operation::creates_schema);
+    let after = operations.iter().any(Operation::rings_bell).then(|| bell::RING.to_owned());
     // The installer sets the SQL, which depends on the procedure that the schema has.
-    Statement { resend_after, creates_schema, is_frequent: true, ..Statement::new("") }
+    Statement { resend_after, creates_schema, is_frequent: true, after, ..Statement::new("") }
         .bind(array(operations, |operation| operation.action.kind()), Type::TEXT_ARRAY)
         .bind(array(operations, |operation| operation.stripe), Type::INT4_ARRAY)
         .bind(array(operations, |operation| operation.name.as_str().as_bytes().to_vec()), Type::BYTEA_ARRAY)
@@ -199,7 +205,7 @@ impl Action {
     fn flag(&self) -> bool {
         match *self {
             Self::Acquire { may_queue, .. } => may_queue,
-            Self::Release { needs_tombstone } => needs_tombstone,
+            Self::Release { needs_tombstone, .. } => needs_tombstone,
             Self::Watch { is_listening, .. } => is_listening,
             Self::Extend { .. } | Self::ForceRelease { .. } => false,
         }
@@ -207,9 +213,7 @@ impl Action {
 
     fn ttl_micros(&self) -> i64 {
         match self {
-            Self::Acquire { ttl, .. } | Self::Extend { ttl } => {
-                i64::try_from(ttl.as_nanos().div_ceil(1000)).unwrap_or(i64::MAX)
-            }
+            Self::Acquire { ttl, .. } | Self::Extend { ttl } => micros(*ttl),
             _ => 0,
         }
     }

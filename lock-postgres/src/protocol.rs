@@ -4,6 +4,7 @@ use lock_core::{Attempt, Claim, Contention, Error, ErrorKind, Extension, Fencing
 use crate::dispatcher::Dispatcher;
 use crate::error::invalid_response;
 use crate::operation::{Action, Operation, Outcome, Status};
+use crate::parking::Parking;
 
 /// Appended to a claim's place if its acquire request was resent. One copy of the request may still be in flight, so
 /// the claim's release has to leave a tombstone that rejects that copy.
@@ -26,14 +27,17 @@ fn place(claim: &Claim, outcome: &Outcome) -> Option<Place> {
     }
 }
 
-pub(crate) async fn acquire(dispatcher: &Dispatcher, claim: &Claim) -> Result<Attempt> {
+pub(crate) async fn acquire(dispatcher: &Dispatcher, parking: &Parking, claim: &Claim) -> Result<Attempt> {
     let exhausted = || Error::new(ErrorKind::Denied, format!("no fencing token above {} exists", FencingToken::MAX));
     if claim.above == Some(FencingToken::MAX) {
         return Err(exhausted());
     }
     let about = claim.about.to_string();
     let action = Action::Acquire { ttl: claim.ttl, may_queue: claim.may_queue, above: claim.above, about };
-    let outcome = dispatcher.execute(Operation::of(claim, action)).await?;
+    let outcome = match parking.take_grant(claim) {
+        Some(outcome) => outcome,
+        None => dispatcher.execute(Operation::of(claim, action)).await?,
+    };
     let place = place(claim, &outcome);
     match outcome.status {
         Status::Succeeded => {
@@ -66,8 +70,9 @@ pub(crate) async fn extend(dispatcher: &Dispatcher, claim: &Claim) -> Result<Ext
     }
 }
 
-pub(crate) async fn release(dispatcher: &Dispatcher, claim: &Claim) -> Result<Release> {
-    let action = Action::Release { needs_tombstone: claim.unsure || was_resent(claim) };
+pub(crate) async fn release(dispatcher: &Dispatcher, parking: &Parking, claim: &Claim) -> Result<Release> {
+    let action =
+        Action::Release { needs_tombstone: claim.unsure || was_resent(claim), rings_bell: parking.leave(claim) };
     let outcome = dispatcher.execute(Operation::of(claim, action)).await?;
     match release_result(&outcome) {
         // The error means that the first response was lost. That does not matter for a claim that was never granted the

@@ -18,6 +18,10 @@ pub(crate) struct Statement {
     /// Whether it is sent often enough to be prepared.
     pub(crate) is_frequent: bool,
     pub(crate) resend_after: Duration,
+    /// A script that runs in its own transaction before the statement, without a round trip in between.
+    pub(crate) before: Option<String>,
+    /// A script that runs likewise after the statement, even if that has failed.
+    pub(crate) after: Option<String>,
 }
 
 pub(crate) struct Parameter {
@@ -40,6 +44,8 @@ impl Statement {
             creates_schema: false,
             is_frequent: false,
             resend_after: RESEND_AFTER,
+            before: None,
+            after: None,
         }
     }
 
@@ -70,6 +76,11 @@ impl Statement {
         self.parameters.push(Parameter { value: Box::new(value), sql_type });
         self
     }
+}
+
+/// Returns a TTL in microseconds, rounded up.
+pub(crate) fn micros(ttl: Duration) -> i64 {
+    i64::try_from(ttl.as_nanos().div_ceil(1000)).unwrap_or(i64::MAX)
 }
 
 /// Formats a timeout as a value for `lock_timeout`. The value is at least 1 ms, because 0 would mean no limit.

@@ -52,14 +52,15 @@ async fn wait(
     event: Event,
     make_check: impl Fn(Action) -> Operation,
 ) {
-    let mut subscription = listener.subscribe(topic);
+    let is_waiter = matches!(event, Event::Turn | Event::Vacancy);
+    let mut subscription = listener.subscribe(topic, is_waiter);
     loop {
         let is_listening = subscription.is_listening();
         let check = make_check(Action::Watch { event, is_listening });
         let interval = match dispatcher.execute(check).await {
             Ok(outcome) if outcome.status == Status::Succeeded => return,
+            Ok(_) if is_waiter && (!is_listening || listener.is_lent()) => WAITER_INTERVAL,
             Ok(_) if is_listening => return subscription.changed().await,
-            Ok(_) if matches!(event, Event::Turn | Event::Vacancy) => WAITER_INTERVAL,
             Ok(_) => SLOW_INTERVAL,
             Err(error) if error.is_retryable() => SLOW_INTERVAL,
             Err(_) => break,

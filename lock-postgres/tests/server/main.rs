@@ -7,6 +7,7 @@ mod contention;
 mod doctor;
 mod durability;
 mod guest;
+mod parking;
 mod schema;
 mod standbys;
 mod support;
@@ -59,6 +60,13 @@ fn main() -> ExitCode {
         guest::no_lock_is_acquired_in_the_tables_of_a_subscription,
         guest::no_table_is_created_in_a_publication,
         guest::only_an_acquire_or_a_watermark_creates_the_schema,
+        parking::a_parked_acquire_cannot_land_after_the_release,
+        parking::a_parked_acquire_does_not_delay_the_waiter_of_another_lock,
+        parking::a_parked_grant_needs_no_request_and_counts_from_its_own,
+        parking::a_parked_grant_that_no_standby_confirmed_is_not_returned,
+        parking::a_waiter_stops_parking_behind_a_long_hold_and_keeps_one_bell,
+        parking::an_old_parked_grant_is_checked_again,
+        parking::busy_clients_park_without_another_connection,
         schema::a_client_outlives_its_schema,
         schema::a_new_role_for_each_job_works_after_the_advice_of_the_error,
         schema::a_newer_or_incomplete_schema_is_explained,
@@ -81,6 +89,7 @@ fn main() -> ExitCode {
         connections::retries_through_pgbouncer_do_not_accumulate_server_processes,
         connections::waiters_poll_through_pgbouncer,
         connections::a_notification_for_another_client_does_not_stop_the_polling,
+        parking::no_bell_is_locked_through_pgbouncer,
     ]);
     let balanced = Extra::POSTGRES.tests(tests![standbys::reads_reach_the_primary_through_pgpool]);
     let slow = Extra::POSTGRES.tests(tests![standbys::the_listener_follows_the_requests_to_a_promoted_standby]);
