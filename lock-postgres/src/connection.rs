@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::future::join3;
+use futures_util::future::join;
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::{StreamStatus, TooLarge};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
-use tokio_postgres::{AsyncMessage, Client, Notification, Row};
+use tokio_postgres::{AsyncMessage, Client, Notification, Row, SimpleQueryMessage, SimpleQueryRow};
 
 use crate::abandoned_statements;
 use crate::error::classify;
@@ -93,7 +93,21 @@ impl Connection {
         let sql = abandoned_statements::tag(&statement.sql, limit);
         let result = self.send(sql, statement).await;
         self.latency = started.elapsed();
+        self.check(result)
+    }
 
+    /// Like [`execute`](Self::execute), for a script whose rows are needed.
+    pub(crate) async fn query_script(&mut self, sql: &str, limit: Duration) -> Result<Vec<SimpleQueryRow>> {
+        let result = self.client.simple_query(&abandoned_statements::tag(sql, limit)).await;
+        let rows = self.check(result)?.into_iter().filter_map(|message| match message {
+            SimpleQueryMessage::Row(row) => Some(row),
+            _ => None,
+        });
+        Ok(rows.collect())
+    }
+
+    /// Classifies the result of the last request.
+    fn check<T>(&self, result: Result<T, tokio_postgres::Error>) -> Result<T> {
         let is_unreplicated = self.is_unreplicated.swap(false, Ordering::SeqCst);
         if is_unreplicated {
             return Err(Error::new(ErrorKind::Unavailable, "no synchronous standby has confirmed the commit"));
@@ -104,7 +118,7 @@ impl Connection {
         })
     }
 
-    /// Sends a statement between its scripts, and first prepares it if that is worthwhile.
+    /// Sends a statement and the script that follows it. It first prepares the statement, if that is worthwhile.
     ///
     /// The prepared form is taken out of the cache, and put back only after a success. A statement that fails is
     /// therefore prepared again next time, in case the procedure that it calls has been replaced.
@@ -115,14 +129,13 @@ impl Connection {
             prepared = Some(self.client.prepare_typed(&sql, &types).await?);
         }
 
-        // tokio-postgres pipelines requests in the order in which they are first polled.
-        let before = self.run_script(statement.before.as_deref());
         let query = self.query(&sql, prepared.as_ref(), statement);
-        let after = self.run_script(statement.after.as_deref());
-        // An error of the last script is ignored, since it says nothing about the statement.
-        let (before, rows, _) = join3(before, query, after).await;
-        before?;
-        let rows = rows?;
+        let rows = match &statement.after {
+            // tokio-postgres pipelines requests in the order in which they are first polled. An error of the script is
+            // ignored, since it says nothing about the statement.
+            Some(script) => join(query, self.client.batch_execute(script)).await.0?,
+            None => query.await?,
+        };
 
         if let Some(prepared) = prepared {
             if self.prepared.len() == MAX_PREPARED {
@@ -148,11 +161,6 @@ impl Connection {
         }
         let typed_values = statement.parameters.iter().map(|parameter| (parameter.value(), parameter.sql_type.clone()));
         self.client.query_typed(sql, &Vec::from_iter(typed_values)).await
-    }
-
-    async fn run_script(&self, sql: Option<&str>) -> Result<(), tokio_postgres::Error> {
-        let Some(sql) = sql else { return Ok(()) };
-        self.client.batch_execute(sql).await
     }
 
     pub(crate) fn is_closed(&self) -> bool {

@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_postgres::types::Type;
-use tokio_postgres::{Notification, Row};
+use tokio_postgres::{Notification, SimpleQueryRow};
 
 use crate::connection::Connection;
 use crate::dial::Dialer;
@@ -60,11 +60,11 @@ impl State {
     }
 }
 
-/// A statement for the listening connection. The server delivers no notifications while it executes.
+/// A script for the listening connection. The server delivers no notifications while it executes.
 struct Loan {
-    statement: Statement,
+    sql: String,
     limit: Duration,
-    reply: oneshot::Sender<Result<Vec<Row>>>,
+    reply: oneshot::Sender<Result<Vec<SimpleQueryRow>>>,
 }
 
 pub(crate) struct Subscription<'a> {
@@ -107,9 +107,9 @@ impl Listener {
         lock(&self.state).offer.is_none()
     }
 
-    /// Executes a statement on the listening connection, at most once. Returns `None` if that is not available, or is
+    /// Executes a script on the listening connection, at most once. Returns `None` if that is not available, or is
     /// closed before the response.
-    pub(crate) async fn lend(&self, statement: Statement, limit: Duration) -> Option<Result<Vec<Row>>> {
+    pub(crate) async fn lend(&self, sql: String, limit: Duration) -> Option<Result<Vec<SimpleQueryRow>>> {
         let offer = {
             let mut state = lock(&self.state);
             if !state.is_lendable() {
@@ -118,7 +118,7 @@ impl Listener {
             state.offer.take()?
         };
         let (reply, response) = oneshot::channel();
-        offer.send(Loan { statement, limit, reply }).ok()?;
+        offer.send(Loan { sql, limit, reply }).ok()?;
         response.await.ok()
     }
 
@@ -217,8 +217,8 @@ impl Listener {
                         }
                     }
                     loan = &mut next_loan => {
-                        let Ok(Loan { statement, limit, reply }) = loan else { return };
-                        let response = timeout(limit, receiver.connection.execute(&statement, limit)).await;
+                        let Ok(Loan { sql, limit, reply }) = loan else { return };
+                        let response = timeout(limit, receiver.connection.query_script(&sql, limit)).await;
                         let Ok(result) = response else { return };
                         was_lent = true;
                         next_loan = self.offer();

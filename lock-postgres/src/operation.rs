@@ -136,7 +136,7 @@ impl Operation {
 pub(crate) fn call(operations: &[Operation], sweep: bool, timeout: Duration) -> Statement {
     let resend_after = operations.iter().map(Operation::resend_after).min().unwrap_or(RESEND_AFTER);
     let creates_schema = operations.iter().any(Operation::creates_schema);
-    let after = operations.iter().any(Operation::rings_bell).then(|| bell::RING.to_owned());
+    let after = operations.iter().any(Operation::rings_bell).then(bell::ring);
     // The installer sets the SQL, which depends on the procedure that the schema has.
     Statement { resend_after, creates_schema, is_frequent: true, after, ..Statement::new("") }
         .bind(array(operations, |operation| operation.action.kind()), Type::TEXT_ARRAY)
@@ -168,7 +168,7 @@ pub(crate) fn outcomes(rows: &[Row], count: usize, was_resent: bool) -> Result<V
     results.iter().map(|result| parse_outcome(*result, was_resent)).collect()
 }
 
-fn parse_outcome(result: [i64; 4], was_resent: bool) -> Result<Outcome> {
+pub(crate) fn parse_outcome(result: [i64; 4], was_resent: bool) -> Result<Outcome> {
     let [status, token, remaining_micros, ticket] = result;
     let status = match status {
         0 => Status::Refused,

@@ -1,8 +1,8 @@
 //! Sends a waiter's next acquire in advance, so that a hand-off takes one round trip and no notification.
 //!
-//! The request is *parked* in the server until the waiter's predecessor rings its [bell]. It occupies the listener's
-//! connection, which also shows that no pooler shares this client's sessions with other clients. So a client parks only
-//! while it keeps waiting for one and the same lock. In any other case, the waiter relies on notifications.
+//! The request is *parked* in the server until the waiter's predecessor rings its [bell](crate::bell). It occupies the
+//! listener's connection, which does not exist behind most poolers in transaction mode. So a client parks only while it
+//! keeps waiting for one and the same lock. In any other case, the waiter relies on notifications.
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use lock_core::internal::lock;
 use lock_core::{BootTime, Claim, Clock, LockName, OwnerId, Result};
 use tokio::time::Instant;
 
-use crate::bell::{self, Predecessor};
+use crate::bell::{ParkedAcquire, Predecessor};
 use crate::dial::Dialer;
 use crate::dispatcher::Dispatcher;
 use crate::listener::Listener;
-use crate::operation::{Outcome, Status, outcomes, stripe};
+use crate::operation::{Outcome, Status, parse_outcome, stripe};
 
 /// The longest wait of one request. Meanwhile, its snapshot delays vacuum, its connection delivers no notifications,
 /// and it overlooks a force-release of the predecessor.
@@ -23,8 +23,8 @@ const MAX_WAIT: Duration = Duration::from_millis(250);
 /// How long no waiter parks after the client has started to wait for another lock.
 const PAUSE_AFTER_OTHER_LOCK: Duration = Duration::from_secs(1);
 
-/// How long no waiter parks after an error, which may be permanent: for example, a role may be unable to use `DO`.
-const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(60);
+/// How long no waiter parks after a problem that may be permanent, such as a role that cannot use `DO`.
+const PAUSE_AFTER_PROBLEM: Duration = Duration::from_secs(60);
 
 pub(crate) struct Parking {
     dialer: Arc<Dialer>,
@@ -40,6 +40,8 @@ struct State {
     paused_until: Option<Instant>,
     /// The claim whose bell the main connection holds.
     bell_owner: Option<OwnerId>,
+    /// The server process that has locked the last bell.
+    server_process: Option<i32>,
     grant: Option<ParkedGrant>,
 }
 
@@ -77,7 +79,7 @@ impl Parking {
             return Parked::Waiting;
         }
         self.follow_queue(claim).await.unwrap_or_else(|_| {
-            lock(&self.state).pause_until(Instant::now() + PAUSE_AFTER_ERROR);
+            lock(&self.state).pause_until(Instant::now() + PAUSE_AFTER_PROBLEM);
             Parked::Waiting
         })
     }
@@ -103,7 +105,10 @@ impl Parking {
     async fn follow_queue(&self, claim: &Claim) -> Result<Parked> {
         let mut previous = None;
         while self.listener.is_lendable() {
-            let Some(predecessor) = self.find_predecessor(claim).await? else { return Ok(Parked::Ready) };
+            lock(&self.state).bell_owner = Some(claim.owner);
+            let rows = self.dispatcher.query(Predecessor::query(&self.dialer.config.schema, claim)).await?;
+            let Some(predecessor) = Predecessor::parse(&rows)? else { return Ok(Parked::Ready) };
+            lock(&self.state).record_server_process(predecessor.server_process, Instant::now());
             if !predecessor.has_bell || previous == Some(predecessor) {
                 break;
             }
@@ -115,34 +120,25 @@ impl Parking {
         Ok(Parked::Waiting)
     }
 
-    async fn find_predecessor(&self, claim: &Claim) -> Result<Option<Predecessor>> {
-        let mut query = Predecessor::query(&self.dialer.config.schema, claim);
-        // Bells occupy the server's shared lock table, so a session keeps only one, even if a claim is never released.
-        let previous_owner = lock(&self.state).bell_owner.replace(claim.owner);
-        if previous_owner != Some(claim.owner) {
-            query.before = Some(bell::RING.to_owned());
-        }
-        Predecessor::parse(&self.dispatcher.query(query).await?)
-    }
-
     /// Parks one acquire. Returns `None` if it was refused.
     async fn acquire_after(&self, claim: &Claim, predecessor: Predecessor) -> Result<Option<Parked>> {
         let mut claim = claim.clone();
         claim.about.since = Clock::wall();
-        let wait = MAX_WAIT.min(claim.ttl / 20);
-        let timeout = self.dialer.timeouts.request();
-        let mut acquire = bell::acquire(&self.dialer.config.schema, &claim, stripe(&claim.name), timeout);
-        acquire.before = Some(predecessor.wait(wait));
+        let acquire = ParkedAcquire {
+            claim: &claim,
+            stripe: stripe(&claim.name),
+            predecessor,
+            bell_timeout: MAX_WAIT.min(claim.ttl / 20),
+            stripe_timeout: self.dialer.timeouts.request(),
+        };
+        let script = acquire.script(&self.dialer.config.schema);
 
         let sent_at = self.clock.now();
-        let Some(response) = self.listener.lend(acquire, wait + timeout).await else {
+        let Some(response) = self.listener.lend(script, acquire.bell_timeout + acquire.stripe_timeout).await else {
             return Ok(Some(Parked::Waiting));
         };
-        let rows = response?;
-        if rows.is_empty() {
-            return Ok(Some(Parked::Ready));
-        }
-        let outcome = outcomes(&rows, 1, false)?.remove(0);
+        let Some(result) = ParkedAcquire::parse(&response?)? else { return Ok(Some(Parked::Ready)) };
+        let outcome = parse_outcome(result, false)?;
         if outcome.status == Status::Refused {
             return Ok(None);
         }
@@ -163,6 +159,14 @@ impl State {
             self.pause_until(previous.since + PAUSE_AFTER_OTHER_LOCK);
         }
         previous.owner != claim.owner && self.paused_until.is_none_or(|until| until <= now)
+    }
+
+    /// A change of the process means a reconnect, or a pooler that keeps only listening connections on one process.
+    /// Behind that, a release would ring the wrong session's bell, and each successor would wait for its timeout.
+    fn record_server_process(&mut self, process: i32, now: Instant) {
+        if self.server_process.replace(process).is_some_and(|previous| previous != process) {
+            self.pause_until(now + PAUSE_AFTER_PROBLEM);
+        }
     }
 
     fn pause_until(&mut self, until: Instant) {

@@ -18,9 +18,7 @@ pub(crate) struct Statement {
     /// Whether it is sent often enough to be prepared.
     pub(crate) is_frequent: bool,
     pub(crate) resend_after: Duration,
-    /// A script that runs in its own transaction before the statement, without a round trip in between.
-    pub(crate) before: Option<String>,
-    /// A script that runs likewise after the statement, even if that has failed.
+    /// A script that runs in its own transaction after the statement, even if that fails, with no round trip between.
     pub(crate) after: Option<String>,
 }
 
@@ -44,7 +42,6 @@ impl Statement {
             creates_schema: false,
             is_frequent: false,
             resend_after: RESEND_AFTER,
-            before: None,
             after: None,
         }
     }

@@ -60,6 +60,7 @@ fn main() -> ExitCode {
         guest::no_lock_is_acquired_in_the_tables_of_a_subscription,
         guest::no_table_is_created_in_a_publication,
         guest::only_an_acquire_or_a_watermark_creates_the_schema,
+        parking::a_client_stops_parking_if_its_requests_reach_another_process,
         parking::a_parked_acquire_cannot_land_after_the_release,
         parking::a_parked_acquire_does_not_delay_the_waiter_of_another_lock,
         parking::a_parked_grant_needs_no_request_and_counts_from_its_own,

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use lock_core::{Backend, Claim, ErrorKind, LockClient, Timeouts, Watching};
+use lock_core::{Backend, Claim, ErrorKind, LockClient, Release, Timeouts, Watching};
 use lock_lab::{Direction, Flow, Relay, Server, acquires, is_refused, pgbouncer, soon};
 use lock_postgres::PostgresBackend;
 use tokio::task::JoinHandle;
@@ -14,6 +14,8 @@ use tokio_postgres::Client;
 use crate::support::{PROCESSES, claim, client, open, session, set, sql, start, try_lock, until, url};
 
 const TTL: Duration = Duration::from_secs(600);
+
+const LABEL: &str = r"$$'; \ ü";
 
 const BELLS: &str = "SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid) \
                      WHERE classid = 1819239276 AND mode = 'ExclusiveLock' AND application_name = 'fencelock'";
@@ -68,13 +70,14 @@ impl Regular {
 
     /// Parks an acquire behind a holder that never rings its bell.
     async fn park(&self, ttl: Duration) -> Parked {
-        let waiter = self.queue(with_ttl(ttl)).await;
+        let mut waiter = self.queue(with_ttl(ttl)).await;
+        waiter.about.label = Some(LABEL.into());
         // 579 is the stripe of "a".
         let locks = "SELECT pg_advisory_lock(1819239275, 579), pg_advisory_lock(1819239276, (ticket % 2147483648)::int) \
                      FROM fencelock.lock_claims WHERE name = 'a' AND token IS NOT NULL";
         let stripe = session(&self.server, locks).await;
         let watch = self.watch(&waiter);
-        let is_parked = format!("SELECT ({PROCESSES} AND wait_event = 'advisory' AND query LIKE '%lock_acquire%') = 1");
+        let is_parked = format!("SELECT ({PROCESSES} AND pid IN (SELECT pid FROM pg_locks WHERE objid = 579)) = 1");
         until(&self.server, &is_parked).await;
         Parked { waiter, watch, stripe }
     }
@@ -111,6 +114,7 @@ pub(crate) async fn a_parked_grant_needs_no_request_and_counts_from_its_own() {
     assert!(grant.ttl < TTL - age, "{grant:?}");
     let holder = open(&url(regular.server.address(), "")).inspect(&waiter.name).await.unwrap().unwrap();
     assert_eq!((holder.owner, holder.token), (waiter.owner.to_string(), grant.token.into()));
+    assert_eq!(holder.label.as_deref(), Some(LABEL));
 }
 
 /// A waiter that was paused must not use a grant that was force-released meanwhile.
@@ -172,6 +176,23 @@ pub(crate) async fn a_parked_acquire_does_not_delay_the_waiter_of_another_lock()
     soon(watch).await.unwrap();
 }
 
+pub(crate) async fn a_client_stops_parking_if_its_requests_reach_another_process() {
+    let regular = Regular::start(&[]).await;
+    let first = regular.park(TTL).await.hand_off().await;
+    let main = "SELECT pg_terminate_backend(pid) FROM pg_locks WHERE classid = 1819239276 AND mode = 'ExclusiveLock'";
+    sql(&regular.server, main).await;
+    for expected_bells in ["1", "0"] {
+        sql(&regular.server, "UPDATE fencelock.lock_claims SET is_watched = false").await;
+        let waiter = regular.queue(claim("a")).await;
+        let watch = regular.watch(&waiter);
+        until(&regular.server, "SELECT bool_or(is_watched) FROM fencelock.lock_claims").await;
+        assert_eq!(sql(&regular.server, BELLS).await, expected_bells);
+        stop(watch).await;
+        regular.backend.release(&waiter).await.unwrap();
+    }
+    assert_eq!(regular.backend.release(&first).await.unwrap(), Release::Released);
+}
+
 /// Lets six clients with default settings pass one lock on. Some are readers, and some attempts are cancelled.
 async fn contend(url: &str) -> Vec<LockClient> {
     let is_written = &AtomicBool::new(false);
@@ -216,5 +237,5 @@ pub(crate) async fn no_bell_is_locked_through_pgbouncer() {
     let pooler = Server::start(|port| pgbouncer(port, server.address())).await.unwrap();
     contend(&url(pooler.address(), "")).await;
     let log = server.output().unwrap();
-    assert!(log.contains("lock_execute_v2") && !log.contains("1819239276") && !log.contains("unlock_all"));
+    assert!(log.contains("lock_execute_v2") && !log.contains("1819239276"));
 }
