@@ -17,8 +17,9 @@ use crate::listener::Listener;
 use crate::operation::{Outcome, Status, parse_outcome, stripe};
 
 /// The longest wait of one request. Meanwhile, its snapshot delays vacuum, its connection delivers no notifications,
-/// and it overlooks a force-release of the predecessor.
-const MAX_WAIT: Duration = Duration::from_millis(250);
+/// and it overlooks a force-release of the predecessor. It stays below 1 s, after which `log_lock_waits` reports a
+/// wait by default. A much shorter one would keep the server busy with the repeated requests of a long queue.
+const MAX_WAIT: Duration = Duration::from_millis(900);
 
 /// How long no waiter parks after the client has started to wait for another lock.
 const PAUSE_AFTER_OTHER_LOCK: Duration = Duration::from_secs(1);
