@@ -63,7 +63,7 @@ fn main() -> ExitCode {
         parking::a_client_stops_parking_if_its_requests_reach_another_process,
         parking::a_parked_acquire_cannot_land_after_the_release,
         parking::a_parked_acquire_does_not_delay_the_waiter_of_another_lock,
-        parking::a_parked_grant_needs_no_request_and_counts_from_its_own,
+        parking::a_parked_grant_needs_no_request_and_has_the_remaining_ttl,
         parking::a_parked_grant_that_no_standby_confirmed_is_not_returned,
         parking::a_waiter_stops_parking_behind_a_long_hold_and_keeps_one_bell,
         parking::an_old_parked_grant_is_checked_again,

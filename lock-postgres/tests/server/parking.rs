@@ -73,7 +73,8 @@ impl Regular {
         let mut waiter = self.queue(with_ttl(ttl)).await;
         waiter.about.label = Some(LABEL.into());
         // 579 is the stripe of "a".
-        let locks = "SELECT pg_advisory_lock(1819239275, 579), pg_advisory_lock(1819239276, (ticket % 2147483648)::int) \
+        let locks = "SELECT pg_advisory_lock(1819239275, 579), \
+                     pg_advisory_lock(1819239276, (ticket % 2147483648)::int) \
                      FROM fencelock.lock_claims WHERE name = 'a' AND token IS NOT NULL";
         let stripe = session(&self.server, locks).await;
         let watch = self.watch(&waiter);
@@ -102,7 +103,7 @@ async fn stop(watch: JoinHandle<()>) {
     assert!(watch.await.unwrap_err().is_cancelled());
 }
 
-pub(crate) async fn a_parked_grant_needs_no_request_and_counts_from_its_own() {
+pub(crate) async fn a_parked_grant_needs_no_request_and_has_the_remaining_ttl() {
     let regular = Regular::start(&["--default-transaction-isolation=serializable"]).await;
     let parked = regular.park(TTL).await;
     let parked_at = Instant::now();
