@@ -40,7 +40,14 @@ fn formats(kind: Kind, version: Version) -> Formats {
             Kind::Redlock => Formats { only_read: &["064b90e"], written: &["fence-fraction", "shared", "waiter"] },
             Kind::Etcd | Kind::ZooKeeper => Formats { only_read: &[], written: &["064b90e", "shared"] },
             Kind::Postgres => Formats { only_read: &[], written: &["schema-1", "shared", "waiter"] },
-            Kind::MySql | Kind::Kubernetes | Kind::S3 => match version {
+            Kind::MySql => match version {
+                Version::Released("b632b36b") => {
+                    Formats { only_read: &["queue", "first-write"], written: &["format-1"] }
+                }
+                Version::Released(_) => Formats { only_read: &["format-1", "first-write"], written: &["queue"] },
+                Version::Current => Formats { only_read: &["format-1", "queue"], written: &["first-write"] },
+            },
+            Kind::Kubernetes | Kind::S3 => match version {
                 Version::Released("b632b36b") => Formats { only_read: &["queue"], written: &["format-1"] },
                 _ => Formats { only_read: &["format-1"], written: &["queue"] },
             },
