@@ -5,9 +5,11 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::Setup;
+use crate::{Server, Setup};
 
 /// Adjustable wall clocks, one per server, that can be changed while the servers run. Requires a C compiler (`cc`).
+///
+/// The servers preload a library, so they have to be linked dynamically. Go programs are supported only on x86-64.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct WallClocks(TempDir);
@@ -26,7 +28,9 @@ impl WallClocks {
         let source = directory.path().join("clock.c");
         let library = directory.path().join("clock.so");
         fs::write(&source, include_str!("clock.c"))?;
-        let compiled = Command::new("cc").args(["-shared", "-fPIC", "-O1", "-o"]).arg(library).arg(source).status()?;
+        // Resolving a symbol lazily needs more stack than Go provides.
+        let flags = ["-shared", "-fPIC", "-O1", "-Wl,-z,now", "-o"];
+        let compiled = Command::new("cc").args(flags).arg(library).arg(source).status()?;
         if !compiled.success() {
             return Err(io::Error::other(format!("cc failed to compile clock.c: {compiled}")));
         }
@@ -56,6 +60,15 @@ impl WallClocks {
         // Overwrite the file without truncating it, because the server has mapped it into memory.
         File::options().write(true).open(self.path(number))?.write_all(&seconds.to_ne_bytes())?;
         Ok(())
+    }
+
+    /// Returns whether `server` is running without clock `number`, so that an offset would have no effect on it. That
+    /// is so if it was not configured [with that clock](Self::for_server), or if it is linked statically.
+    pub fn is_ignored_by(&self, server: &Server, number: usize) -> bool {
+        // A process that has exited has no mappings.
+        let mappings = fs::read_to_string(format!("/proc/{}/maps", server.process_id())).unwrap_or_default();
+        let Ok(clock) = self.path(number).canonicalize() else { return true };
+        !mappings.is_empty() && !mappings.lines().any(|line| line.ends_with(&*clock.to_string_lossy()))
     }
 
     fn path(&self, number: usize) -> PathBuf {

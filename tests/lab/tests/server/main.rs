@@ -34,6 +34,7 @@ fn main() -> ExitCode {
         running::servers_that_know_each_other_are_started_together,
         running::none_of_several_is_waited_for_when_one_has_ended,
         running::a_server_behind_a_relay_responds,
+        running::a_server_that_was_not_given_a_clock_is_known_to_ignore_it,
         failing::a_port_that_is_in_use_is_replaced_by_another,
         failing::a_port_that_was_taken_while_the_server_was_down_is_an_error,
         failing::the_port_of_a_server_that_is_down_is_not_given_away,

@@ -140,3 +140,11 @@ pub(crate) async fn a_server_behind_a_relay_responds() {
     connection.send("GET k").await;
     connection.assert_receives("$1\r\nv\r\n").await;
 }
+
+pub(crate) async fn a_server_that_was_not_given_a_clock_is_known_to_ignore_it() {
+    let clocks = lock_lab::WallClocks::new(2).unwrap();
+    let server = Server::start(|port| clocks.for_server(redis(port), 0)).await.unwrap();
+    assert_eq!([0, 1, 2].map(|number| clocks.is_ignored_by(&server, number)), [false, true, true]);
+    server.kill().unwrap();
+    assert!(!clocks.is_ignored_by(&server, 0));
+}
