@@ -151,6 +151,7 @@ fn findings(members: &[Member], reports: &[Result<Report>]) -> Vec<Finding> {
     let versions = reachable.iter().filter_map(|(_, report)| report.version());
     if let Some(oldest) = versions.min_by_key(|version| parse_version(version)) {
         findings.push(check_version(oldest));
+        findings.extend(wall_clock_note(oldest));
     }
     findings.extend(reachable.iter().find_map(|(member, report)| unknown_version(member, report)));
     findings
@@ -182,7 +183,7 @@ fn unknown_version(member: &Member, report: &Report) -> Option<Finding> {
 fn check_version(oldest: &str) -> Finding {
     let found = format!("etcd {oldest}");
     let risk = "a leader whose disk stalls can revoke the leases of held locks; their holders are notified";
-    let remedy = "upgrade etcd to 3.4.31, 3.5.13 or later";
+    let remedy = "upgrade etcd to 3.5.13 or later; 3.4.31 also has the fix";
     match parse_version(oldest) {
         (3, 4, 31..) | (3, 5, 13..) | (3, 6.., _) | (4.., _, _) => Finding::good("version", found),
         (3, 4 | 5, _) => {
@@ -190,6 +191,16 @@ fn check_version(oldest: &str) -> Finding {
         }
         _ => Finding::refused("version", Error::new(ErrorKind::Unsupported, format!("{found} is too old")), remedy),
     }
+}
+
+/// Every release of etcd 3.4 checks a lease only once its expiry is due by the wall clock too.
+fn wall_clock_note(oldest: &str) -> Option<Finding> {
+    let (3, 4, _) = parse_version(oldest) else { return None };
+    Some(Finding::note(
+        "clock",
+        "etcd 3.4 schedules the expiry of leases by the leader's wall clock",
+        "if that clock is set back, a crashed holder's lock is stuck for as long as the step; use etcd 3.5 or later",
+    ))
 }
 
 fn parse_version(version: &str) -> (u32, u32, u32) {
@@ -209,5 +220,11 @@ mod tests {
         assert_eq!(parse_version("3.4.23"), (3, 4, 23));
         assert!(parse_version("3.5.13-rc.1") > parse_version("3.5.9"));
         assert_eq!(parse_version(""), (0, 0, 0));
+    }
+
+    #[test]
+    fn every_release_of_3_4_gets_the_note_on_its_clock() {
+        let has_note = ["3.4.23", "3.4.45", "3.5.0", "4.4.0"].map(|version| wall_clock_note(version).is_some());
+        assert_eq!(has_note, [true, true, false, false]);
     }
 }

@@ -3,6 +3,7 @@
 
 mod access;
 mod authentication;
+mod clocks;
 #[path = "../common/mod.rs"]
 mod common;
 mod credentials;
@@ -87,5 +88,8 @@ fn main() -> ExitCode {
         listing::fifty_thousand_locks_are_listed_with_the_default_timeout,
         neighbours::a_client_keeps_at_most_1024_unused_leases,
     ]);
-    run_tests(ETCD, tests.into_iter().chain(topologies))
+    let clocks = tests![clocks::preflight_reports_whether_a_backward_step_leaves_a_lock_stuck];
+    // The clock of a Go program can be set only on x86-64.
+    let clocks = clocks.into_iter().filter(|_| cfg!(target_arch = "x86_64"));
+    run_tests(ETCD, tests.into_iter().chain(clocks).chain(topologies))
 }

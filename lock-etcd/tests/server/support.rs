@@ -33,7 +33,7 @@ impl Etcd {
         Self::of(Vec::from(servers.await.unwrap())).await
     }
 
-    async fn of(servers: Vec<Server>) -> Self {
+    pub(crate) async fn of(servers: Vec<Server>) -> Self {
         let plain = Client::connect([servers[0].address().to_string()], None).await.unwrap();
         Self { servers, plain }
     }
