@@ -1,11 +1,14 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;
 
 use crate::{Server, Setup};
+
+/// Whether `clock.c` also intercepts the calls of Go programs.
+const SUPPORTS_GO: bool = cfg!(all(target_arch = "x86_64", target_env = "gnu"));
 
 /// Adjustable wall clocks, one per server, that can be changed while the servers run. Requires a C compiler (`cc`).
 ///
@@ -63,15 +66,37 @@ impl WallClocks {
     }
 
     /// Returns whether `server` is running without clock `number`, so that an offset would have no effect on it. That
-    /// is so if it was not configured [with that clock](Self::for_server), or if it is linked statically.
+    /// is so if it was not configured [with that clock](Self::for_server), or if it cannot use the library.
     pub fn is_ignored_by(&self, server: &Server, number: usize) -> bool {
-        // A process that has exited has no mappings.
-        let mappings = fs::read_to_string(format!("/proc/{}/maps", server.process_id())).unwrap_or_default();
+        let process = PathBuf::from(format!("/proc/{}", server.process_id()));
+        let mappings = fs::read_to_string(process.join("maps")).unwrap_or_default();
+        if mappings.is_empty() {
+            // The server has exited.
+            return false;
+        }
         let Ok(clock) = self.path(number).canonicalize() else { return true };
-        !mappings.is_empty() && !mappings.lines().any(|line| line.ends_with(&*clock.to_string_lossy()))
+        let is_loaded = mappings.lines().any(|line| line.ends_with(&*clock.to_string_lossy()));
+        !is_loaded || (!SUPPORTS_GO && is_go_program(&process.join("exe")))
     }
 
     fn path(&self, number: usize) -> PathBuf {
         self.0.path().join(number.to_string())
+    }
+}
+
+fn is_go_program(path: &Path) -> bool {
+    /// The start of the build information that Go's linker adds to every program.
+    const MAGIC: &[u8] = b"\xff Go buildinf:";
+    fs::read(path).is_ok_and(|program| program.windows(MAGIC.len()).any(|bytes| bytes == MAGIC))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ETCD, REDIS};
+
+    #[test]
+    fn a_go_program_is_recognized() {
+        assert_eq!([ETCD, REDIS].map(|program| is_go_program(&program.find().unwrap())), [true, false]);
     }
 }
