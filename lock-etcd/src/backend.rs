@@ -76,6 +76,7 @@ impl Backend for EtcdBackend {
         capabilities.loss = Notice::Push;
         capabilities.restart = Restart::Everything;
         capabilities.is_failover_safe = true;
+        capabilities.has_paused_leader_risk = true;
         capabilities.is_clock_jump_safe = true;
         capabilities.can_list = true;
         capabilities.can_force_release = true;

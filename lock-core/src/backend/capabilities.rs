@@ -56,6 +56,9 @@ pub struct Capabilities {
     /// Whether mutual exclusion survives a failover, as long as the [`assumption`](Self::assumption) holds. This may
     /// depend on settings that the preflight [checks](crate::Finding::weaknesses).
     pub is_failover_safe: bool,
+    /// Whether a leader that was replaced during a pause can end valid grants when it resumes. That is an exception to
+    /// [`is_failover_safe`](Self::is_failover_safe).
+    pub has_paused_leader_risk: bool,
     /// Whether mutual exclusion survives a jump of any wall clock.
     pub is_clock_jump_safe: bool,
     /// Whether the configuration accepts a server that evicts held locks.
@@ -117,6 +120,7 @@ impl Capabilities {
             loss: Notice::Poll,
             restart: Restart::Nothing,
             is_failover_safe: false,
+            has_paused_leader_risk: false,
             is_clock_jump_safe: false,
             allows_eviction: false,
             can_list: false,
@@ -171,7 +175,7 @@ impl serde::Serialize for Capabilities {
 
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let ttl_per = self.clone().normalized().ttl_per;
-        let mut fields = serializer.serialize_struct("Capabilities", 26)?;
+        let mut fields = serializer.serialize_struct("Capabilities", 27)?;
         fields.serialize_field("scope", self.scope.as_str())?;
         fields.serialize_field("assumption", self.assumption)?;
         fields.serialize_field("expiry_clock", self.expiry_clock.as_str())?;
@@ -195,6 +199,7 @@ impl serde::Serialize for Capabilities {
         fields.serialize_field("default_ttl_limit_ms", &self.default_ttl_limit.map(millis))?;
         fields.serialize_field("has_best_effort_order", &self.has_best_effort_order)?;
         fields.serialize_field("is_failover_safe", &self.is_failover_safe)?;
+        fields.serialize_field("has_paused_leader_risk", &self.has_paused_leader_risk)?;
         fields.serialize_field("is_clock_jump_safe", &self.is_clock_jump_safe)?;
         fields.serialize_field("allows_eviction", &self.allows_eviction)?;
         fields.serialize_field("ceiling", ttl_per.as_str())?;

@@ -28,6 +28,7 @@ pub(super) fn weaker(old: &Capabilities, new: &Capabilities) -> Capabilities {
     both.loss = common(old.loss, new.loss, Notice::Poll);
     both.restart = old.restart.min(new.restart);
     both.is_failover_safe = old.is_failover_safe && new.is_failover_safe;
+    both.has_paused_leader_risk = old.has_paused_leader_risk || new.has_paused_leader_risk;
     both.is_clock_jump_safe = old.is_clock_jump_safe && new.is_clock_jump_safe;
     both.allows_eviction = old.allows_eviction || new.allows_eviction;
     both.can_list = old.can_list && new.can_list;
@@ -82,9 +83,13 @@ mod tests {
 
     #[test]
     fn a_limitation_of_either_service_applies() {
-        let limitations: [Flag; 3] =
-            [|it| &mut it.allows_eviction, |it| &mut it.extension_may_block, |it| &mut it.is_sharded];
-        assert_eq!(limitations.map(combinations), [[false, true, true, true]; 3]);
+        let limitations: [Flag; 4] = [
+            |it| &mut it.allows_eviction,
+            |it| &mut it.extension_may_block,
+            |it| &mut it.is_sharded,
+            |it| &mut it.has_paused_leader_risk,
+        ];
+        assert_eq!(limitations.map(combinations), [[false, true, true, true]; 4]);
     }
 
     #[test]

@@ -61,6 +61,7 @@ pub(crate) fn check_name(name: &str, client: &Capabilities) -> Result<()> {
 pub(crate) fn capabilities(delay: Duration, mut backend: Capabilities) -> Capabilities {
     backend.takeover_delay = Some(delay);
     backend.assumption = ASSUMPTION;
+    backend.has_paused_leader_risk = false;
     backend.is_clock_jump_safe = true;
     backend.ttl_max = backend.ttl_max.min(delay);
     // Shared locks are not supported, since one mark cannot show that all readers have released the lock.

@@ -199,7 +199,8 @@ fn wall_clock_note(oldest: &str) -> Option<Finding> {
     Some(Finding::note(
         "clock",
         "etcd 3.4 schedules the expiry of leases by the leader's wall clock",
-        "if that clock is set back, a crashed holder's lock is stuck for as long as the step; use etcd 3.5 or later",
+        "if that clock is set back, even to correct it, a crashed holder's lock is stuck for as long as the step; \
+         force-release it, and upgrade to etcd 3.5 or later",
     ))
 }
 

@@ -19,7 +19,7 @@ pub(crate) async fn preflight_reports_whether_a_backward_step_leaves_a_lock_stuc
     let start = Server::start_together(|[client, peer]| etcd([client], [peer]).map(|it| clocks.for_server(it, 0)));
     let etcd = Etcd::of(Vec::from(start.await.unwrap())).await;
     let backend = etcd.backend();
-    let is_reported = backend.preflight().await.iter().any(|finding| finding.check == "clock");
+    let is_reported = backend.preflight(TTL).await.iter().any(|finding| finding.check == "clock");
     assert_eq!(is_reported, etcd.version().await < [3, 5, 0]);
 
     // This claim is never extended, as if its holder had crashed.
@@ -34,5 +34,6 @@ pub(crate) async fn preflight_reports_whether_a_backward_step_leaves_a_lock_stuc
         assert_eq!(etcd.keys("lock/a/").await.len(), 1);
         clocks.set_offset(0, 0).unwrap();
     }
-    soon(etcd.client().lock("a").acquire()).await.unwrap();
+    let client = etcd.client();
+    soon(client.lock("a").acquire()).await.unwrap().release().await.unwrap();
 }
