@@ -3,10 +3,10 @@ use std::sync::Arc;
 
 use lock_core::{Backend, LockClient, LockUrl, Result, Weakness};
 
+use crate::catalog::{self, Catalog};
 use crate::memory::memory;
 use crate::properties::SchemeProperties;
 use crate::scheme::{Build, Scheme};
-use crate::setup::Catalog;
 
 /// A built-in scheme, whether or not its backend is in this build.
 #[derive(Default)]
@@ -42,32 +42,6 @@ pub(crate) enum PathKind {
     DatabaseName,
 }
 
-const REDIS_CATALOG: Catalog = Catalog {
-    variants: &[
-        ("redis with lock_delay", "redis://localhost?lock_delay=30s"),
-        ("redis with Sentinel", "redis+sentinel://one,two,three/main"),
-        ("redis with Sentinel and replicas", "redis+sentinel://one,two,three/main?replicas=2"),
-        (
-            "redis with Sentinel, replicas and lock_delay",
-            "redis+sentinel://one,two,three/main?replicas=2&lock_delay=90s",
-        ),
-        ("redis cluster", "redis+cluster://one,two,three"),
-        ("redis cluster with replicas", "redis+cluster://one,two,three?replicas=1"),
-        (
-            "redis cluster with replicas and lock_delay",
-            "redis+cluster://one,two,three?replicas=1&lock_delay=90s&prefix={locks}:",
-        ),
-    ],
-    conditions: &[
-        (Weakness::UnsafeFailover, "replicas= counts every replica of a primary"),
-        (Weakness::Eviction, "maxmemory-policy noeviction"),
-    ],
-};
-
-fn conditions(conditions: &'static [(Weakness, &'static str)]) -> Catalog {
-    Catalog { variants: &[], conditions }
-}
-
 pub(crate) fn descriptions() -> Vec<Description> {
     // Parallelism is low because, by default, PostgreSQL accepts only 100 connections and MySQL only 151, and the
     // application needs some of them too.
@@ -79,7 +53,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
             about: "a local directory, shared by the processes of one host",
             // The example names a directory, because a user without a home directory has no default lock directory.
             example: "file:/var/lib/lockctl",
-            catalog: conditions(&[(Weakness::TokenReset, "a permanent directory on disk")]),
+            catalog: Catalog::with_conditions(&[(Weakness::TokenReset, "a permanent directory on disk")]),
             is_local: true,
             #[cfg(all(feature = "file", any(target_os = "linux", target_os = "macos"), target_pointer_width = "64"))]
             properties: SchemeProperties {
@@ -98,7 +72,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
                       redis+cluster rediss+cluster valkey+cluster valkeys+cluster",
             about: "a Redis or Valkey server, Sentinel service or cluster, shared by all its clients",
             example: "redis://localhost",
-            catalog: REDIS_CATALOG,
+            catalog: catalog::REDIS,
             port: Some(6379),
             path: PathKind::DatabaseNumber,
             properties: SchemeProperties {
@@ -127,7 +101,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
             aliases: "etcds",
             about: "an etcd cluster, shared by all its clients; waiters are served in FIFO order",
             example: "etcd://one,two,three",
-            catalog: conditions(&[
+            catalog: Catalog::with_conditions(&[
                 (Weakness::SingleServer, "three or more members"),
                 (Weakness::UnsafeFailover, "a paused leader is restarted, and not resumed"),
             ]),
@@ -142,7 +116,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
             aliases: "zookeepers zk",
             about: "a ZooKeeper ensemble, shared by all its clients; waiters are served in FIFO order",
             example: "zookeeper://one,two,three",
-            catalog: conditions(&[(Weakness::SingleServer, "three or more servers")]),
+            catalog: Catalog::with_conditions(&[(Weakness::SingleServer, "three or more servers")]),
             port: Some(2181),
             // Parallelism is limited because, by default, a server accepts only 60 connections from one address.
             properties: SchemeProperties { parallelism: Some(8), ..Default::default() },
@@ -155,10 +129,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
             aliases: "postgresql",
             about: "a PostgreSQL database, shared by all its clients; waiters are served in FIFO order",
             example: "postgres://localhost/database",
-            catalog: conditions(&[
-                (Weakness::LostWrites, "fsync=on"),
-                (Weakness::UnsafeFailover, "one or more standbys, all synchronous"),
-            ]),
+            catalog: catalog::POSTGRES,
             port: Some(5432),
             path: PathKind::DatabaseName,
             properties: SchemeProperties {
@@ -179,7 +150,10 @@ pub(crate) fn descriptions() -> Vec<Description> {
                              mariadb+mariadbconnector mariadb+mysqlconnector mariadb+mysqldb mariadb+pymysql",
             about: "a MySQL or MariaDB database, shared by all its clients",
             example: "mysql://localhost/database",
-            catalog: conditions(&[(Weakness::LostWrites, "innodb_flush_log_at_trx_commit=1, and sync_binlog=1")]),
+            catalog: Catalog::with_conditions(&[(
+                Weakness::LostWrites,
+                "innodb_flush_log_at_trx_commit=1, and sync_binlog=1",
+            )]),
             port: Some(3306),
             path: PathKind::DatabaseName,
             properties: SchemeProperties {
@@ -195,6 +169,7 @@ pub(crate) fn descriptions() -> Vec<Description> {
             name: "kubernetes",
             about: "the Leases of a Kubernetes namespace, shared by all its clients",
             example: "kubernetes://namespace",
+            catalog: catalog::KUBERNETES,
             // Parallelism is limited because the API server also has to serve the rest of its cluster.
             properties: SchemeProperties { has_cheap_listing: true, parallelism: Some(8), ..Default::default() },
             #[cfg(feature = "kubernetes-base")]

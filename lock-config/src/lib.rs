@@ -39,6 +39,7 @@
 //! To use a custom backend, add it to a [`Schemes`] and call [`Schemes::connect`]. There is no global registry: pass
 //! the `Schemes` value to the code that connects.
 mod builtin;
+mod catalog;
 mod config;
 mod connection_string;
 #[cfg(feature = "env")]
@@ -46,6 +47,7 @@ mod connection_string;
 mod env;
 mod fields;
 mod memory;
+mod overview;
 mod preflight;
 mod properties;
 mod registry;

@@ -46,7 +46,7 @@ impl Exclusion {
         }
     }
 
-    fn is_met_by(self, backend: &Capabilities) -> bool {
+    pub(crate) fn is_met_by(self, backend: &Capabilities) -> bool {
         match self {
             Self::BestEffort => true,
             Self::Restart => backend.has_lock_delay || backend.restart >= Restart::TokensNoHolders,

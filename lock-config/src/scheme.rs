@@ -6,8 +6,8 @@ use std::time::Duration;
 use lock_core::unstable::without_client_options;
 use lock_core::{Backend, Capabilities, LockClient, LockClientBuilder, LockUrl, Result};
 
+use crate::catalog::Catalog;
 use crate::properties::SchemeProperties;
-use crate::setup::Catalog;
 
 /// A URL scheme, such as `redis`, and the function that creates its backend.
 #[derive(Clone)]

@@ -1,23 +1,11 @@
-//! Setups: the different ways to deploy a backend, each of which has its own guarantees.
+//! Finds the setups that meet some requirements.
 use std::time::Duration;
 
-use lock_core::{LockClientBuilder, Weakness};
+use lock_core::{LockClientBuilder, Scope};
 
 use crate::Scheme;
-use crate::requirement::{Requirement, clock_conditions};
-
-/// An arbitrary takeover delay. Its length has no effect on which requirements a setup meets.
-const ANY_DELAY: Duration = Duration::from_secs(30);
-
-/// The setups of one scheme.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Catalog {
-    /// The name and URL of each setup, ordered from simplest to most complex. The scheme's example URL is also a setup,
-    /// but is not listed here.
-    pub(crate) variants: &'static [(&'static str, &'static str)],
-    /// Pairs of a weakness and the condition that the servers must meet to avoid it.
-    pub(crate) conditions: &'static [(Weakness, &'static str)],
-}
+use crate::catalog::TAKEOVER_DELAY;
+use crate::requirement::Requirement;
 
 /// A setup that meets a given list of requirements.
 #[derive(Clone, Debug)]
@@ -31,18 +19,16 @@ pub struct Setup {
     pub url: String,
     /// The conditions that the servers must meet for the requirements to hold.
     pub conditions: Vec<&'static str>,
+    /// The scope of mutual exclusion.
+    pub scope: Scope,
     /// Whether the configuration also needs the field `takeover_delay`.
     pub needs_takeover_delay: bool,
+    /// A value for that field.
+    pub takeover_delay: Option<Duration>,
 }
 
 /// Returns the setups of `scheme` that meet all `requirements`.
 pub(crate) fn meeting(scheme: &Scheme, requirements: &[Requirement]) -> Vec<Setup> {
-    let mut conditions = Vec::new();
-    for &(weakness, condition) in scheme.catalog.conditions {
-        if requirements.iter().any(|needed| needed.is_defeated_by(weakness)) {
-            conditions.push(condition);
-        }
-    }
     let meets_all =
         |client: &LockClientBuilder| requirements.iter().all(|needed| needed.is_met_by(&client.capabilities()));
     let mut setups = Vec::new();
@@ -52,20 +38,24 @@ pub(crate) fn meeting(scheme: &Scheme, requirements: &[Requirement]) -> Vec<Setu
         let Ok(mut client) = scheme.builder_at(url) else { continue };
         let needs_takeover_delay = !meets_all(&client);
         if needs_takeover_delay {
-            let Ok(delayed) = client.takeover_delay(ANY_DELAY) else { continue };
+            // Both delays limit the TTL, and a setup's lock delay is chosen for the TTL that it needs.
+            let plain = client.capabilities();
+            let delay = if plain.has_lock_delay { plain.ttl_max } else { TAKEOVER_DELAY };
+            let Ok(delayed) = client.takeover_delay(delay) else { continue };
             if !meets_all(&delayed) {
                 continue;
             }
             client = delayed;
         }
-        let mut conditions = conditions.clone();
-        conditions.extend(clock_conditions(requirements, &client.capabilities()));
+        let capabilities = client.capabilities();
         setups.push(Setup {
             scheme: scheme.name().to_owned(),
             name: if needs_takeover_delay { format!("{name} + takeover_delay") } else { name.to_owned() },
             url: url.to_owned(),
-            conditions,
+            conditions: scheme.catalog.conditions_for(requirements, &capabilities),
+            scope: capabilities.scope,
             needs_takeover_delay,
+            takeover_delay: capabilities.takeover_delay(),
         });
     }
     setups

@@ -6,11 +6,12 @@ use lock_core::unstable::migration::{self, Migration};
 use lock_core::{Capabilities, Error, ErrorKind, Finding, LockClient, LockName, LockUrl, Result};
 
 use crate::fields::Fields;
+pub use crate::overview::{FAULTS, OverviewRow};
 pub use crate::preflight::{check, check_requirements, clock_notes};
 use crate::registry::MigrationServices;
 use crate::requirement::{Exclusion, Requirement};
 pub use crate::setup::Setup;
-use crate::{LockConfig, SchemeProperties, Schemes, setup};
+use crate::{LockConfig, SchemeProperties, Schemes, overview, setup};
 
 /// Selects the configuration, and passes it to the command of `lockctl run`.
 #[cfg(feature = "env")]
@@ -69,6 +70,22 @@ pub fn setups(schemes: &Schemes, requirements: &[&str]) -> Result<Vec<Setup>> {
     let mut setups = Vec::from_iter(schemes.iter().flat_map(|scheme| setup::meeting(scheme, &requirements)));
     setups.sort_by_key(|setup| setup.needs_takeover_delay);
     Ok(setups)
+}
+
+/// Returns the main setups of all schemes, and the faults that each survives.
+pub fn overview(schemes: &Schemes) -> Vec<OverviewRow> {
+    schemes.iter().flat_map(overview::rows).collect()
+}
+
+/// Returns the faults that a client with `config` survives. Further rows show how its servers' settings change that.
+///
+/// # Errors
+///
+/// See [`Schemes::builder`].
+pub fn overview_of(schemes: &Schemes, config: &LockConfig) -> Result<Vec<OverviewRow>> {
+    let fields = config.fields()?;
+    let client = schemes.builder(config)?.capabilities();
+    Ok(overview::rows_at(schemes.scheme_of(&fields.url)?, &fields.address(), &client))
 }
 
 /// Returns the `exclusion:` requirement for each fault that the backend survives, such as `exclusion:restart`.

@@ -43,7 +43,7 @@ async fn a_list_fits_the_terminal_and_stays_aligned() {
 #[tokio::test]
 async fn the_backends_fit_the_terminal_and_their_values_are_explained() {
     let locks = Locks::new();
-    let shown = on_terminal(&locks, 80, "backends").await;
+    let shown = on_terminal(&locks, 80, "backends --details").await;
     let headings = shown.lines().filter_map(|line| line.strip_prefix("scheme")).flat_map(str::split_whitespace);
     let backends = locks.json(&["backends", "--json"]).await;
     let backends = backends.as_array().unwrap();
@@ -56,4 +56,16 @@ async fn the_backends_fit_the_terminal_and_their_values_are_explained() {
         }
     }
     on_terminal(&locks, 80, "backends --compare file memory").await;
+    on_terminal(&locks, 80, "backends").await;
+}
+
+#[tokio::test]
+async fn the_overview_has_one_line_for_each_setup_in_100_columns() {
+    let locks = Locks::new();
+    let shown = on_terminal(&locks, 100, "backends").await;
+    let table = shown.split("\n\n").nth(1).unwrap();
+    let results = |line: &str| line.matches("SAFE").count() + line.matches("unsafe").count();
+    assert!(table.lines().skip(1).all(|line| results(line) == 5), "{shown}");
+    assert!(table.contains("file:/var/lib/lockctl (one host)"), "{shown}");
+    assert_eq!(done(&mut locks.lockctl(&["backends"])).await.stdout.trim(), shown.trim());
 }

@@ -118,7 +118,7 @@ async fn the_promises_of_every_backend_are_shown() {
     for field in ["expiry_slack_ms", "ttl_min_ms", "ttl_max_ms"] {
         assert!(file[field].is_u64(), "{field} of {file}");
     }
-    let text = done(&mut locks.lockctl(&["backends"])).await.stdout;
+    let text = done(&mut locks.lockctl(&["backends", "--details"])).await.stdout;
     assert!(text.starts_with("scheme ") && text.contains("\nfencing ") && text.contains("durable"), "{text}");
 }
 

@@ -1,7 +1,7 @@
 //! `lockctl backends`, and the errors that help to rewrite a URL.
 use std::fs;
 
-use lock_config::LockConfig;
+use lock_config::{LockConfig, unstable};
 use serde_json::json;
 
 use crate::support::shell::Shell;
@@ -11,11 +11,36 @@ pub(super) async fn urls_can_be_compared() {
     let safer = "redis+sentinel://:hunter2@a,b,c/main?replicas=2&lock_delay=1m";
     let shell = Shell::new();
     let text = shell.expect(r#"lockctl backends --compare redis "$1""#, safer, 0, "TTL range").await;
-    let faults = "  first   None.\n  second  exclusion:restart, exclusion:failover, exclusion:data-loss\n";
-    assert!(text.contains(faults) && !text.contains("hunter2"), "{text}");
+    let words = Vec::from_iter(text.split_whitespace()).join(" ");
+    assert!(words.contains("data loss redis unsafe unsafe unsafe unsafe unsafe redis+sentinel://"), "{text}");
+    assert!(
+        words.contains("lock_delay=1m SAFE SAFE SAFE unsafe SAFE What SAFE needs second replicas= counts"),
+        "{text}"
+    );
+    assert!(!text.contains("hunter2") && !text.contains("None."), "{text}");
     shell.expect("lockctl backends --compare redis redis://a?replicas=x", "", 78, "option \"replicas\"").await;
     let text = shell.expect("lockctl backends --compare postgres mysql", "", 0, "Waiter order").await;
     assert!(!text.contains("At most"), "{text}");
+    let words = Vec::from_iter(text.split_whitespace()).join(" ");
+    assert!(words.contains("postgres SAFE unsafe unsafe unsafe unsafe + synchronous standby SAFE SAFE SAFE"), "{text}");
+}
+
+pub(super) async fn every_suggestion_is_a_configuration() {
+    let locks = Locks::new();
+    let require = "exclusion:restart, exclusion:failover,exclusion:clock-jump";
+    let text = done(&mut locks.lockctl(&["backends", "--require", require])).await.stdout;
+    let setups = locks.json(&["backends", "--json", "--require", require]).await;
+    let suggestions = Vec::from_iter(text.split("\n\n").skip(1));
+    assert_eq!(suggestions.len(), setups.as_array().unwrap().len(), "{text}");
+    for (suggestion, setup) in suggestions.into_iter().zip(setups.as_array().unwrap()) {
+        let file = unstable::env::parse_file("locks.toml", suggestion).unwrap();
+        assert_eq!(file.warnings, [""; 0]);
+        let config: LockConfig = serde_json::from_value(file.config).unwrap();
+        let client = config.builder().unwrap().capabilities();
+        assert_eq!(client.takeover_delay().is_some(), setup["needs_takeover_delay"] == true, "{suggestion}");
+        assert!(client.is_clock_jump_safe && unstable::has_requirements(&config), "{suggestion}");
+    }
+    assert!(text.contains("# file, for one host only\n") && text.contains("; appendfsync always;"), "{text}");
 }
 
 pub(super) async fn every_listed_setup_meets_the_requirements() {
@@ -40,7 +65,7 @@ pub(super) async fn every_listed_setup_meets_the_requirements() {
         }
     }
     let shell = Shell::new();
-    let postgres = "postgres\n  postgres://localhost/database\n  needs: fsync=on\n";
+    let postgres = "# postgres\n# needs: fsync=on\n[locks]\nurl = \"postgres://localhost/database\"\n";
     shell.expect("lockctl backends --require exclusion:restart", "", 0, postgres).await;
     shell.expect("lockctl backends --require order:fifo --require exclusion:data-loss", "", 1, "no setup meets").await;
     shell.expect("lockctl backends --require exclusion:fire", "", 64, "exclusion:failover").await;
@@ -49,9 +74,10 @@ pub(super) async fn every_listed_setup_meets_the_requirements() {
 pub(super) async fn order_and_ttl_limits_are_those_of_the_manual() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/backends");
     let page = |name: &str| fs::read_to_string(format!("{directory}/{name}.md")).unwrap();
-    let table = done(&mut Locks::new().lockctl(&["backends"])).await.stdout;
+    let table = done(&mut Locks::new().lockctl(&["backends", "--details"])).await.stdout;
+    let (table, _legend) = table.split_once("What the values mean").unwrap();
     let row = |title: &str| {
-        let cells = table.lines().find_map(|line| line.strip_prefix(title)).unwrap().split("  ");
+        let cells = table.lines().filter_map(|line| line.strip_prefix(title)).flat_map(|line| line.split("  "));
         Vec::from_iter(cells.map(str::trim).filter(|cell| !cell.is_empty()))
     };
     let guarantees = page("guarantees");

@@ -21,6 +21,7 @@ pub(crate) fn register(tests: &mut Tests) {
         choosing::a_field_in_a_url_is_named_as_a_field,
         choosing::a_refusal_recommends_no_backend_with_a_smaller_scope,
         choosing::every_listed_setup_meets_the_requirements,
+        choosing::every_suggestion_is_a_configuration,
         choosing::order_and_ttl_limits_are_those_of_the_manual,
         choosing::urls_can_be_compared,
         environment::an_application_selects_the_locks_that_lockctl_does,

@@ -78,7 +78,7 @@ pub(super) async fn excluded_setups_are_refused_before_connecting() {
         let ends_with_its_process = ["file", "zookeeper"].contains(&backend["scheme"].as_str().unwrap());
         assert_eq!(backend["can_detach"], !ends_with_its_process, "{backend}");
     }
-    shell.expect("lockctl backends | grep '^tickets'", "", 0, "yes").await;
+    shell.expect("lockctl backends --details | grep '^tickets'", "", 0, "yes").await;
 }
 
 pub(super) async fn a_ticket_that_cannot_be_printed_is_released() {

@@ -2,15 +2,17 @@
 use std::time::Duration;
 
 use humantime::format_duration;
-use lock_config::{LockConfig, Scheme, Schemes, unstable};
+use lock_config::unstable::{self, OverviewRow};
+use lock_config::{LockConfig, Scheme, Schemes};
 use lock_core::Capabilities;
 use lock_core::internal::excerpt;
 use serde_json::{Value, json};
 
 use super::cells::{order, rounded, ttl_max};
+use super::overview::fault_table;
 use crate::exit::{Failure, Status};
 use crate::layout::wrap;
-use crate::output::{print, print_json, terminal_width};
+use crate::output::{print, print_json};
 
 /// A guarantee that is compared.
 struct Aspect {
@@ -19,6 +21,14 @@ struct Aspect {
     /// The aspect's heading in the text output.
     title: &'static str,
     read: fn(&Capabilities) -> String,
+}
+
+/// One of the two backends.
+struct Side {
+    /// The name of the backend, or its URL without secrets.
+    name: String,
+    capabilities: Capabilities,
+    setups: Vec<OverviewRow>,
 }
 
 /// An aspect in which two backends differ.
@@ -88,6 +98,7 @@ const ASPECTS: &[Aspect] = &[
     Aspect { key: FAULTS, title: FAULTS, read: faults },
 ];
 
+/// The text output shows a table of the faults instead of this aspect.
 const FAULTS: &str = "Faults that produce no second holder";
 
 fn restart(backend: &Capabilities) -> String {
@@ -108,46 +119,66 @@ fn yes(is_supported: bool) -> String {
 }
 
 /// Shows what changes for an application whose locks move from one backend to another.
-pub(crate) fn compare(names: &[String], schemes: &Schemes, as_json: bool) -> Result<Status, Failure> {
+pub(crate) fn compare(names: &[String], schemes: &Schemes, as_json: bool, width: usize) -> Result<Status, Failure> {
     let [from_argument, to_argument] = names else { unreachable!("clap requires two") };
-    let (from, old) = describe(from_argument, schemes)?;
-    let (to, new) = describe(to_argument, schemes)?;
-    let changes = ASPECTS.iter().map(|aspect| Change { aspect, old: (aspect.read)(&old), new: (aspect.read)(&new) });
+    let from = describe(from_argument, schemes)?;
+    let to = describe(to_argument, schemes)?;
+    let read = |aspect: &Aspect, side: &Side| (aspect.read)(&side.capabilities);
+    let changes = ASPECTS.iter().map(|aspect| Change { aspect, old: read(aspect, &from), new: read(aspect, &to) });
     let changes = Vec::from_iter(changes.filter(|change| change.old != change.new));
     if as_json {
         let to_json = |change: &Change| json!({ "aspect": change.aspect.key, "from": change.old, "to": change.new });
         print_json(&changes.iter().map(to_json).collect::<Value>())?;
-        return Ok(Status::DONE);
+    } else {
+        print(&to_text(&from, &to, &changes, width))?;
     }
-    let width = terminal_width();
-    let mut text = format!("Differences between {from} and {to}:\n");
+    Ok(Status::DONE)
+}
+
+fn to_text(from: &Side, to: &Side, changes: &[Change], width: usize) -> String {
+    let mut text = fault_table(&[from.setups.as_slice(), &to.setups].concat(), width);
+    let width = Some(width);
     // Each value is labeled with its backend. A URL as the label would leave no room for the value.
-    let has_url = from.contains(':') || to.contains(':');
-    let [from_label, to_label] = if has_url { ["first", "second"] } else { [from.as_str(), to.as_str()] };
+    let has_url = from.name.contains(':') || to.name.contains(':');
+    let [from_label, to_label] = if has_url { ["first", "second"] } else { [from.name.as_str(), to.name.as_str()] };
     let label_width = from_label.chars().count().max(to_label.chars().count());
-    for change in &changes {
+
+    let mut conditions = String::new();
+    for (label, side) in [(from_label, from), (to_label, to)] {
+        if let Some(safest) = side.setups.last().filter(|setup| !setup.conditions.is_empty()) {
+            conditions += &wrap(&format!("  {label:label_width$}  "), &safest.conditions.join("; "), width);
+        }
+    }
+    if !conditions.is_empty() {
+        text += &format!("\nWhat SAFE needs\n{conditions}");
+    }
+
+    text += &format!("\nDifferences between {} and {}:\n", from.name, to.name);
+    for change in changes.iter().filter(|change| change.aspect.key != FAULTS) {
         text += &format!("\n{}\n", change.aspect.title);
         text += &wrap(&format!("  {from_label:label_width$}  "), &change.old, width);
         text += &wrap(&format!("  {to_label:label_width$}  "), &change.new, width);
     }
     let rest = "All other guarantees are the same. Fencing tokens are not comparable across services: to keep them \
                 increasing, use `lockctl migrate`, or set the token_offset that `lockctl token-offset` prints.";
-    text += &format!("\n{}", wrap("", rest, width));
-    print(&text)?;
-    Ok(Status::DONE)
+    text + &format!("\n{}", wrap("", rest, width))
 }
 
-/// Returns the display name and the capabilities of `backend`, which is either the name of a backend or a URL.
-fn describe(backend: &str, schemes: &Schemes) -> Result<(String, Capabilities), Failure> {
+/// Describes `backend`, which is either the name of a backend or a URL.
+fn describe(backend: &str, schemes: &Schemes) -> Result<Side, Failure> {
     if backend.contains(':') {
         let config = LockConfig::from(backend);
         let capabilities = schemes.builder(&config)?.capabilities();
-        return Ok((unstable::address(&config)?, capabilities));
+        let setups = unstable::overview_of(schemes, &config)?;
+        return Ok(Side { name: unstable::address(&config)?, capabilities, setups });
     }
     let scheme = schemes.iter().find(|scheme| scheme.name() == backend).ok_or_else(|| {
         let known = schemes.iter().map(Scheme::name).collect::<Vec<_>>().join(", ");
         let message = format!("unknown backend \"{}\": expected one of {known}, or a URL", excerpt(backend));
         Failure::new(Status::USAGE, message)
     })?;
-    Ok((backend.to_owned(), scheme.capabilities()?))
+    let capabilities = scheme.capabilities()?;
+    let mut setups = unstable::overview_of(schemes, &LockConfig::from(scheme.example()))?;
+    setups[0].label = backend.to_owned();
+    Ok(Side { name: backend.to_owned(), capabilities, setups })
 }

@@ -1,9 +1,9 @@
 //! Compares the guarantees in the manual with the capabilities that the backends declare.
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use lock_config::unstable::{FAULTS, overview};
 use lock_config::{LockConfig, Schemes};
-use lock_core::{Fencing, Order};
+use lock_core::{Fencing, Order, Scope};
 use serde_json::json;
 
 use crate::markdown::{read, table};
@@ -11,21 +11,32 @@ use crate::reference::backends;
 
 const PAGE: &str = "backends/guarantees.md";
 
-pub(crate) async fn each_fault_is_marked_as_its_requirement_is_met() {
-    let requirements = ["exclusion:restart", "exclusion:failover", "exclusion:clock-jump", "exclusion:data-loss"];
-    assert!(read(&format!("docs/{PAGE}")).contains("| setup | URL | restart | failover | clock jump | data loss |"));
-    let mut schemes = BTreeSet::new();
-    for row in table(PAGE, "Mutual exclusion", "setup") {
-        let [_setup, url, restart, failover, clock_jump, data_loss, _conditions] = row.try_into().unwrap();
-        Schemes::builtin().builder(url.as_str()).unwrap();
-        for (require, mark) in requirements.into_iter().zip([restart, failover, clock_jump, data_loss]) {
-            let config: LockConfig = serde_json::from_value(json!({ "url": url, "require": require })).unwrap();
-            let declared = if config.builder().is_ok() { "safe" } else { "unsafe" };
-            assert_eq!(mark, declared, "{require} on {url}");
-        }
-        schemes.insert(url.split([':', '+']).next().unwrap().to_owned());
+pub(crate) async fn the_table_of_faults_is_the_one_that_lockctl_prints() {
+    assert!(read(&format!("docs/{PAGE}")).contains(&format!("| setup | {} |", FAULTS.join(" | "))));
+    let mut declared = Vec::new();
+    for setup in overview(&Schemes::builtin()).into_iter().filter(|setup| setup.scope != Scope::Process) {
+        let star = if setup.is_recommended() { " ★" } else { "" };
+        let marks = setup.is_safe.map(|is_safe| if is_safe { "safe" } else { "unsafe" });
+        declared.push(format!("{}{star}: {}", setup.label, marks.join(" ")));
     }
-    assert_eq!(schemes, backends().iter().map(|scheme| scheme.name().to_owned()).collect());
+    let rows = table(PAGE, "Mutual exclusion", "setup");
+    let documented = rows.iter().map(|row| format!("{}: {}", row[0], row[1..=FAULTS.len()].join(" ")));
+    assert_eq!(Vec::from_iter(documented), declared);
+}
+
+pub(crate) async fn a_setup_meets_the_requirement_of_each_fault_that_is_marked_safe() {
+    let requirements = ["exclusion:restart", "exclusion:failover", "exclusion:clock-jump", "exclusion:data-loss"];
+    for setup in overview(&Schemes::builtin()) {
+        let [restart, failover, _paused_leader, clock_jump, data_loss] = setup.is_safe;
+        // Only the server can tell that its standby is asynchronous.
+        let failover = failover || setup.url.starts_with("postgres:");
+        let delay = setup.has_takeover_delay.then_some("30s");
+        for (require, is_safe) in requirements.into_iter().zip([restart, failover, clock_jump, data_loss]) {
+            let fields = json!({ "url": setup.url, "takeover_delay": delay, "require": require });
+            let config: LockConfig = serde_json::from_value(fields).unwrap();
+            assert_eq!(config.builder().is_ok(), is_safe, "{require} on {setup:?}");
+        }
+    }
 }
 
 pub(crate) async fn tokens_order_and_waits_are_the_declared_ones() {
