@@ -30,7 +30,7 @@ fn publish(directory: &Path) -> String {
 }
 
 #[tokio::test]
-#[ignore = "it builds another lockctl: run scripts/test --full packaging"]
+#[ignore = "it builds another lockctl and lock-compare: run scripts/test --full packaging"]
 async fn the_page_is_a_complete_crate() {
     let work = Path::new(env!("CARGO_TARGET_TMPDIR")).join("new-backend");
     let url = publish(&work.join("repository"));
@@ -52,12 +52,8 @@ async fn the_page_is_a_complete_crate() {
     // The server's default limit.
     let server = Server::start(|port| postgres(port).with_args(["-c", "max_connections=100"])).await.unwrap();
     let script = only(PAGE, "Running it", "sh").replace("5432", &server.address().port().to_string());
-    let mut shell = Command::new("timeout");
-    shell.args(["30m", "sh", "-ec", &script]).current_dir(&directory).env_remove("RUSTC_WORKSPACE_WRAPPER");
-    shell.env("CARGO_TARGET_DIR", work.join("target"));
-    let output = shell.envs([("CC", "false"), ("CXX", "false"), ("PROTOC", "false")]).output().unwrap();
-    let stdout = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{stdout}\n{}", String::from_utf8_lossy(&output.stderr));
+    let target = work.join("target");
+    let stdout = run(&format!("export CC=false CXX=false PROTOC=false\n{script}"), directory.path(), &target);
     for expected in [
         "Did not check 1 rule of the store:\n  store::a_write_survives_a_restart (needs the hook",
         "the lock is held\n",
@@ -65,4 +61,35 @@ async fn the_page_is_a_complete_crate() {
         assert!(stdout.contains(expected), "{expected} is not in:\n{stdout}");
     }
     assert!(!stdout.contains("with_link"), "{stdout}");
+
+    assert_has_a_row_beside_etcd(directory.path(), &target, &url);
+}
+
+fn assert_has_a_row_beside_etcd(directory: &Path, target: &Path, url: &str) {
+    const SECTION: &str = "Comparing it with other backends";
+    fs::create_dir(directory.join("examples")).unwrap();
+    fs::write(directory.join("examples/compare.rs"), only(PAGE, SECTION, "rust,ignore")).unwrap();
+    let stdout = run(&only(PAGE, SECTION, "sh").replace("URL", url), directory, target);
+    println!("{stdout}");
+
+    let row = |start: &str| {
+        let line = stdout.lines().find(|line| line.starts_with(start)).unwrap();
+        Vec::from_iter(line.split('|').skip(2).map(str::trim))
+    };
+    let faults = row("| deployment");
+    let result = |start, fault| row(start)[faults.iter().position(|name| *name == fault).unwrap()];
+    let of_store = ["restart", "clock jump", "paused holder", "failover"].map(|fault| result("| pgtable", fault));
+    assert_eq!(of_store, ["✓", "2", "2", "?"]);
+    assert_eq!(result("| etcd", "restart"), "✓");
+    assert!(!stdout.contains("BUG"));
+}
+
+/// Runs `script` in `directory`, and returns its standard output.
+fn run(script: &str, directory: &Path, target: &Path) -> String {
+    let mut shell = Command::new("timeout");
+    shell.args(["30m", "sh", "-ec", script]).current_dir(directory).env_remove("RUSTC_WORKSPACE_WRAPPER");
+    let output = shell.env("CARGO_TARGET_DIR", target).output().unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{stdout}\n{}", String::from_utf8_lossy(&output.stderr));
+    stdout
 }

@@ -7,7 +7,7 @@ use clap::{Parser, Subcommand};
 use lock_core::internal::parse_duration;
 
 use crate::profile::Profile;
-use crate::{DEPLOYMENTS, Deployment, SCENARIOS, Scenario, deployments, scenarios};
+use crate::{Deployment, SCENARIOS, Scenario, deployments, scenarios};
 
 /// Inject faults into real lock services and report which guarantees hold
 #[derive(Debug, Parser)]
@@ -42,7 +42,7 @@ pub(crate) struct Run {
     /// Scenarios to run, such as S1,S9 (default: all)
     #[arg(long, value_delimiter = ',', value_parser = scenario)]
     pub(crate) scenarios: Vec<Scenario>,
-    /// Deployments to test, such as redis,etcd (default: all)
+    /// Deployments to test, such as redis,etcd (default: those that the program adds, or else all)
     #[arg(long, value_delimiter = ',', value_parser = deployment)]
     pub(crate) backends: Vec<Deployment>,
     /// Number of trials per scenario and deployment
@@ -63,14 +63,14 @@ pub(crate) struct Run {
     /// Save the results as JSON
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
-    /// Save each trial's event log as JSON Lines
+    /// Save each trial's event log as JSON Lines (default: only those of failed trials, in a temporary directory)
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) events: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Explore {
-    /// Deployments to test, such as redis,etcd (default: all)
+    /// Deployments to test, such as redis,etcd (default: those that the program adds, or else all)
     #[arg(long, value_delimiter = ',', value_parser = deployment)]
     pub(crate) backends: Vec<Deployment>,
     /// Random seed, to repeat the schedules of an earlier run (default: random)
@@ -118,7 +118,7 @@ fn scenario(id: &str) -> Result<Scenario, String> {
 fn deployment(name: &str) -> Result<Deployment, String> {
     deployments::deployment(name)
         .copied()
-        .ok_or_else(|| format!("expected one of {}", names(DEPLOYMENTS.iter().map(|deployment| deployment.name))))
+        .ok_or_else(|| format!("expected one of {}", names(deployments::all().map(|deployment| deployment.name))))
 }
 
 fn names<'a>(names: impl Iterator<Item = &'a str>) -> String {

@@ -1,6 +1,6 @@
 //! The subcommands of `lock-compare`.
 use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter};
+use std::io::{self, BufReader};
 use std::num::NonZeroUsize;
 use std::path::Path;
 use std::process::ExitCode;
@@ -8,19 +8,21 @@ use std::process::ExitCode;
 use clap::Parser;
 use futures_util::StreamExt;
 use futures_util::stream;
-use indicatif::{ProgressBar, ProgressStyle};
+use lock_config::Scheme;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::{self, Args, Explore, Run};
+use crate::baselines::ADDED_SCHEMES;
+use crate::deployments::{self, ADDED_DEPLOYMENTS};
 use crate::explore::{Subject, explore};
 use crate::profile::Profile;
 use crate::report::{Cell, Report};
+use crate::run::{plan_trials, run_trials};
 use crate::versions::versions;
 use crate::{
-    DEFAULT_TTL, DEPLOYMENTS, Deployment, SCENARIOS, Scenario, TTL, Trial, Verdict, client, run_if_child_process,
-    throughput, trial_log,
+    DEFAULT_TTL, Deployment, SCENARIOS, TTL, Verdict, client, run_if_child_process, schemes, throughput, trial_log,
 };
 
 /// `EX_UNAVAILABLE` of sysexits.h: the servers of all selected deployments are missing.
@@ -40,7 +42,7 @@ pub fn main() -> ExitCode {
             for scenario in SCENARIOS {
                 println!("{:20} {}", scenario.id, scenario.title);
             }
-            for deployment in DEPLOYMENTS {
+            for deployment in deployments::all() {
                 println!("{:20} {}", deployment.name, deployment.about);
             }
             Ok(ExitCode::SUCCESS)
@@ -50,6 +52,49 @@ pub fn main() -> ExitCode {
         eprintln!("error: {error}");
         ExitCode::FAILURE
     })
+}
+
+/// Runs the `lock-compare` command line with further `deployments`, and the `schemes` that their URLs need. Returns its
+/// exit status.
+///
+/// Call it first in `main`, because each trial runs the program again for its workers. Without `--backends`, only
+/// `deployments` are tested. A fault that their [`Servers`](crate::Servers) do not support is shown as untested. A
+/// violation is a bug if the backend's [`Capabilities`](lock_core::Capabilities) rule it out, and otherwise a
+/// trade-off.
+///
+/// It fails if the name of a deployment or a scheme is already in use. `docs/backends/writing-a-backend.md` has an
+/// example.
+pub fn main_with(deployments: &[Deployment], schemes: &[Scheme]) -> ExitCode {
+    if let Err(error) = register(deployments, schemes) {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    main()
+}
+
+fn register(added_deployments: &[Deployment], added_schemes: &[Scheme]) -> Result<(), String> {
+    let mut names = Vec::from_iter(deployments::all().map(|deployment| deployment.name));
+    for Deployment { name, .. } in added_deployments {
+        // The name is an item of a list on the command line, and a part of file names.
+        if name.is_empty() || name.contains([',', '/']) {
+            return Err(format!("invalid deployment name {name:?}: expected a name without commas and slashes"));
+        }
+        if names.contains(name) {
+            return Err(format!("the deployment name {name:?} is already in use"));
+        }
+        names.push(name);
+    }
+    // Replacing a scheme would silently change the rows of the built-in deployments.
+    for scheme in added_schemes {
+        if schemes().iter().any(|built_in| built_in.name() == scheme.name()) {
+            return Err(format!("the scheme name {:?} is already in use", scheme.name()));
+        }
+    }
+    if ADDED_DEPLOYMENTS.set(added_deployments.to_vec()).is_err() || ADDED_SCHEMES.set(added_schemes.to_vec()).is_err()
+    {
+        return Err("main_with can be called only once".to_owned());
+    }
+    Ok(())
 }
 
 fn until_interrupted(command: impl Future<Output = io::Result<ExitCode>>) -> io::Result<ExitCode> {
@@ -153,69 +198,6 @@ async fn run_scenarios(run: Run) -> io::Result<ExitCode> {
     Ok(if is_complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-struct PlannedTrial {
-    trial: Trial,
-    /// The index of the report's cell that receives the result.
-    cell: usize,
-    /// The trial's number within that cell, counted from 1.
-    number: u64,
-}
-
-/// Adds an empty cell to `report` for each scenario and deployment, and returns the trials that will fill the cells.
-fn plan_trials(report: &mut Report, scenarios: &[Scenario], deployments: &[Deployment]) -> Vec<PlannedTrial> {
-    let mut trials = Vec::new();
-    for scenario in scenarios {
-        for deployment in deployments {
-            let cell = report.cells.len();
-            report.cells.push(Cell::new(scenario.id, deployment.name));
-            for number in 1..=report.trials {
-                // The seed depends only on the run's seed and the trial's number, so every deployment gets the same
-                // seeds, no matter which scenarios and deployments are selected.
-                let seed = report.seed.wrapping_add(number);
-                let trial = Trial { scenario: *scenario, deployment: *deployment, seed, client };
-                trials.push(PlannedTrial { trial, cell, number });
-            }
-        }
-    }
-    // Run the first trial of every cell, then the second, and so on. Otherwise, all trials of a CPU-heavy deployment
-    // would run concurrently.
-    trials.sort_by_key(|planned| planned.number);
-    trials
-}
-
-/// Runs `jobs` trials at a time, adds their results to `report`, and saves their logs in the directory `events`.
-async fn run_trials(
-    report: &mut Report,
-    trials: Vec<PlannedTrial>,
-    jobs: usize,
-    events: Option<&Path>,
-) -> io::Result<()> {
-    let profile = report.profile;
-    let progress = progress_bar(trials.len());
-    let run_trial = async |planned: PlannedTrial| {
-        let PlannedTrial { trial, cell, number } = planned;
-        progress.set_message(format!("{} on {}", trial.scenario.id, trial.deployment.name));
-        let result = trial.run_with_profile(profile).await;
-        progress.inc(1);
-        if let Some(directory) = events
-            && let Ok((_, lines)) = &result
-            && !lines.is_empty()
-        {
-            let file = format!("{}-{}-{number}.jsonl", trial.scenario.id, trial.deployment.name);
-            trial_log::write(lines, BufWriter::new(File::create(directory.join(file))?))?;
-        }
-        io::Result::Ok((cell, result))
-    };
-
-    let mut running = stream::iter(trials).map(run_trial).buffer_unordered(jobs);
-    while let Some(finished) = running.next().await {
-        let (cell, result) = finished?;
-        report.cells[cell].add_trial(result);
-    }
-    progress.finish_and_clear();
-    Ok(())
-}
-
 async fn explore_all(options: Explore) -> io::Result<ExitCode> {
     let deployments = installed(options.backends);
     if deployments.is_empty() {
@@ -258,10 +240,10 @@ fn concurrency(jobs: Option<NonZeroUsize>) -> usize {
     }
 }
 
-/// Returns the `selected` deployments, or all deployments if none is selected. Skips each one whose server is not
+/// Returns the `selected` deployments, or the default ones if none is selected. Skips each one whose server is not
 /// installed.
 fn installed(selected: Vec<Deployment>) -> Vec<Deployment> {
-    let deployments = if selected.is_empty() { DEPLOYMENTS.to_vec() } else { selected };
+    let deployments = if selected.is_empty() { deployments::default_selection().to_vec() } else { selected };
     let mut installed = Vec::new();
     for deployment in deployments {
         if let Some(program) = deployment.program
@@ -275,11 +257,6 @@ fn installed(selected: Vec<Deployment>) -> Vec<Deployment> {
     installed
 }
 
-fn progress_bar(trials: usize) -> ProgressBar {
-    let style = ProgressStyle::with_template("{bar:30} {pos}/{len} trials, {eta} left, {msg}");
-    ProgressBar::new(trials as u64).with_style(style.expect("the template is valid"))
-}
-
 /// Writes the report as JSON with one line per cell, so that two runs are easy to diff.
 fn save_report(report: &Report, file: &Path) -> io::Result<()> {
     let cells = report.cells.iter().map(serde_json::to_string).collect::<Result<Vec<_>, _>>()?;
@@ -287,4 +264,23 @@ fn save_report(report: &Report, file: &Path) -> io::Result<()> {
     let json_without_cells = serde_json::to_string(&Report { cells: Vec::new(), ..report.clone() })?;
     let head = json_without_cells.strip_suffix("]}").expect("the cells come last");
     fs::write(file, format!("{head}\n{}\n]}}\n", cells.join(",\n")))
+}
+
+#[cfg(test)]
+mod tests {
+    use lock_core::MemoryBackend;
+
+    use super::*;
+    use crate::DEPLOYMENTS;
+
+    #[test]
+    fn a_name_that_is_in_use_or_unsuitable_is_refused() {
+        let named = |name| Deployment { name, ..DEPLOYMENTS[0] };
+        let refusal = |deployments: &[Deployment]| register(deployments, &[]).unwrap_err();
+        assert_eq!(refusal(&[named("etcd")]), "the deployment name \"etcd\" is already in use");
+        assert_eq!(refusal(&[named("own"), named("own")]), "the deployment name \"own\" is already in use");
+        assert!(refusal(&[named("a/b")]).starts_with("invalid deployment name"));
+        let replacement = Scheme::new("redis", |_| Ok(MemoryBackend::new()));
+        assert_eq!(register(&[], &[replacement]).unwrap_err(), "the scheme name \"redis\" is already in use");
+    }
 }

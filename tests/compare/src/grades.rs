@@ -1,5 +1,6 @@
 //! The cells of the summary: what each group of faults did to a deployment, in scenarios and in explorations.
-use crate::explore::{Hazard, Kind};
+use crate::explore::Kind;
+use crate::hazard::Hazard;
 use crate::outcome::Outcome;
 use crate::report::Report;
 
@@ -30,7 +31,7 @@ const HOLDER_OUTAGE: FaultGroup = FaultGroup {
 };
 
 pub(crate) const RESTART: FaultGroup = FaultGroup {
-    name: "server restart",
+    name: "restart",
     meaning: "one server, a majority or all of them crash and restart",
     scenarios: &["S9", "S14", "S16", "S25"],
     hazards: &[Hazard::Restart, Hazard::MajorityRestart],
@@ -65,10 +66,19 @@ pub(crate) const CLOCK_SKEW: FaultGroup = FaultGroup {
 };
 
 pub(crate) const RESTORE: FaultGroup = FaultGroup {
-    name: "backup restore",
+    name: "data loss",
     meaning: "all servers are restored from an older backup",
     scenarios: &["S24"],
     hazards: &[],
+};
+
+/// The faults as `lockctl backends` groups them: a clock jump includes clock skew.
+pub(crate) const OVERVIEW_FAULTS: [FaultGroup; 5] = [RESTART, FAILOVER, PAUSED_LEADER, CLOCK_JUMP_OR_SKEW, RESTORE];
+
+const CLOCK_JUMP_OR_SKEW: FaultGroup = FaultGroup {
+    scenarios: &["S12", "S20", "S21", "S22", "S23"],
+    hazards: &[Hazard::ClockForward, Hazard::ClockSkew, Hazard::ClientClockSkew],
+    ..CLOCK_JUMP
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,9 +166,11 @@ impl Report {
         )
     }
 
-    /// Returns whether an exploration found a violation that no declared assumption explains.
+    /// Returns whether a trial or an exploration found a violation that no declared assumption explains.
     pub(crate) fn has_bugs(&self, deployment: &str) -> bool {
-        self.explorations.iter().any(|exploration| exploration.backend == deployment && exploration.has_bugs())
+        let mut cells = self.cells.iter().chain(&self.cells_at_defaults);
+        cells.any(|cell| cell.backend == deployment && !cell.bugs.is_empty())
+            || self.explorations.iter().any(|exploration| exploration.backend == deployment && exploration.has_bugs())
     }
 
     /// Returns the name of a timeline in which `faults` caused one of the `outcomes` in a scenario, or one of the
@@ -208,7 +220,6 @@ mod tests {
     fn a_fault_that_was_not_injected_is_not_shown_as_survived() {
         let mut report = Report::published();
         assert_eq!(report.assess("s3", FAILOVER).grade, Grade::Untested);
-        assert_eq!(report.assess("etcd", CLOCK_JUMP).grade, Grade::Untested);
         assert_eq!(report.assess("redis", FAILOVER).grade, Grade::CannotOccur);
         assert_eq!(report.assess("zookeeper", CLOCK_JUMP).grade, Grade::Survived);
 
@@ -219,6 +230,22 @@ mod tests {
         incomplete.errors.push("timed out".to_owned());
         report.cells.push(incomplete);
         assert_eq!(report.assess("zookeeper", CLOCK_JUMP).grade, Grade::Untested);
+    }
+
+    #[test]
+    fn a_scenario_that_an_added_deployment_skips_is_untested() {
+        let mut skipped = Report::published().cell("S13", "redis").unwrap().clone();
+        skipped.backend = "own".to_owned();
+        let report = Report { cells: vec![skipped], ..Report::default() };
+        assert_eq!(report.assess("own", PAUSED_LEADER).grade, Grade::Untested);
+    }
+
+    #[test]
+    fn every_scenario_ran_on_etcd() {
+        for cell in Report::published().cells.iter().filter(|cell| cell.backend.starts_with("etcd")) {
+            let trials = if CLOCK_JUMP_OR_SKEW.scenarios.contains(&cell.scenario.as_str()) { 5 } else { 2 };
+            assert!(cell.completed >= trials && cell.errors.is_empty(), "{}", cell.name());
+        }
     }
 
     #[test]

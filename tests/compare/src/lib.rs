@@ -15,16 +15,20 @@
 //! The resource keeps three counters: one ignores fencing tokens, one checks them on writes, and one checks them on
 //! reads and writes. A single trial therefore shows the effect of each [fencing mode](Fence).
 //!
-//! # Adding a scenario or a deployment
+//! # Testing your own backend
+//!
+//! Pass your [`Deployment`] and its URL scheme to [`main_with`]. The program then has the same command line.
+//!
+//! # Adding a built-in scenario or deployment
 //!
 //! A scenario is a file in `src/scenarios` that lists its steps in order. Scenarios are independent of the backend: if
 //! a deployment does not support a fault, the scenario is [not applicable](TrialError::NotApplicable) to it. Add a new
-//! scenario to the list in `src/scenarios/mod.rs`, and assign it to a column in `src/grades.rs`.
+//! scenario to the list in `src/scenarios/mod.rs`, assign it to a column in `src/grades.rs`, and name its hazards in
+//! `src/hazard.rs`.
 //!
 //! A deployment is a file in `src/deployments` that starts and stops the servers and injects faults into them. Add a
 //! new deployment to the list in `src/deployments/mod.rs`, and give it a label in `src/deployments/labels.rs`.
-//! `explore` then covers the deployment too, with the faults that its [`Servers`] support. If the backend's assumption
-//! has a new clause, add that clause to `src/explore/hazard.rs`.
+//! `explore` then covers the deployment too, with the faults that its [`Servers`] support.
 //!
 //! # Limitations
 //!
@@ -32,6 +36,8 @@
 //! loopback network.
 #![allow(clippy::missing_errors_doc, reason = "TrialError documents how a scenario step can fail")]
 
+#[cfg(test)]
+mod agreement_tests;
 mod args;
 mod backup;
 mod baselines;
@@ -43,6 +49,7 @@ mod deprecated;
 mod error;
 mod explore;
 mod grades;
+mod hazard;
 mod markdown;
 mod network;
 mod outcome;
@@ -52,6 +59,7 @@ mod report;
 #[cfg(test)]
 mod requirement_tests;
 mod rule;
+mod run;
 mod scenarios;
 mod servers;
 mod span;
@@ -71,7 +79,7 @@ use std::time::Duration;
 pub use baselines::schemes;
 pub use child::protocol::WorkerCommand;
 pub use child::run_if_child_process;
-pub use cli::main;
+pub use cli::{main, main_with};
 pub use deployments::{DEPLOYMENTS, Deployment};
 pub use error::{TrialError, TrialResult};
 pub use network::Network;

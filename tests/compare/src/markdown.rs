@@ -5,7 +5,7 @@ use crate::grades::{FAULT_GROUPS, Grade};
 use crate::outcome::{NOTATION, Outcome};
 use crate::report::{Cell, Report};
 use crate::scenarios::title;
-use crate::summary_rows::{COST_HEADINGS, STAR, STAR_MEANING};
+use crate::summary_rows::{STAR, STAR_MEANING};
 
 /// If a run has more scenarios than this, the matrix shows short marks instead of words and times.
 const MAX_COLUMNS_OF_WORDS: usize = 4;
@@ -24,10 +24,11 @@ impl Report {
         }
         let mut headings = vec!["deployment"];
         headings.extend(FAULT_GROUPS.map(|faults| faults.name));
-        headings.extend(COST_HEADINGS);
+        headings.extend(self.cost_headings());
         let lines = rows.iter().map(|row| {
-            let star = if row.is_robust { format!(" {STAR}") } else { String::new() };
-            let mut line = vec![format!("{}: {}{star}", row.backend, row.settings)];
+            let star = if row.is_recommended { format!(" {STAR}") } else { String::new() };
+            let separator = if row.settings.is_empty() { "" } else { ": " };
+            let mut line = vec![format!("{}{separator}{}{star}", row.backend, row.settings)];
             line.extend(row.assessments.iter().map(|assessment| assessment.grade.symbol().to_owned()));
             line.extend(row.costs.clone());
             line
@@ -57,9 +58,8 @@ impl Report {
             text += &(textwrap::fill(&titles.join(" "), LINE_WIDTH) + "\n\n");
         }
 
-        let incomplete = self.cells.iter().filter(|cell| !cell.errors.is_empty());
-        let errors = incomplete.map(|cell| format!("{} did not complete: {}", cell.name(), cell.errors.join("; ")));
-        text += &list(self.matrix_legend(has_words).into_iter().chain(errors));
+        let failures = self.cells.iter().flat_map(Cell::failures);
+        text += &list(self.matrix_legend(has_words).into_iter().chain(failures));
         text + &format!("Trials per cell: {}. TTL: {} ms. Seed: {}.\n\n", self.trials, self.ttl_ms, self.seed)
     }
 

@@ -1,13 +1,14 @@
 //! The results of a run, as `--json` saves them.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::TrialResult;
+use crate::deployments::label;
 use crate::explore::Exploration;
 use crate::profile::Profile;
+use crate::trial::TrialRecord;
 use crate::trial_log::{Line, abridged};
-use crate::{Rule, TrialError, Verdict};
+use crate::{Rule, TrialError};
 
 /// The results of a run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -53,9 +54,12 @@ pub(crate) struct Cell {
     /// The rules that were broken.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) broken: Vec<BrokenRule>,
-    /// The [`Verdict::outage`] of each trial.
+    /// The rules that were broken although the backend guarantees them under the scenario's faults.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) bugs: BTreeSet<Rule>,
+    /// The [outage](crate::Verdict::outage) of each trial.
     pub(crate) outages_ms: Vec<f64>,
-    /// The [`Verdict::notice_ms`] of each trial in which a lock was lost.
+    /// The [notice](crate::Verdict::notice_ms) of each trial in which a lock was lost.
     pub(crate) notices_ms: Vec<i64>,
     /// The abridged log of the trial that broke the most rules.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -108,19 +112,37 @@ impl Cell {
         Self { scenario: scenario.to_owned(), backend: backend.to_owned(), ..Self::default() }
     }
 
+    /// Returns the cell's name, which is its anchor in the page and its argument for `--picture`.
+    pub(crate) fn name(&self) -> String {
+        format!("{}-{}", self.scenario, self.backend)
+    }
+
     /// Returns whether the scenario was skipped although its fault can occur in a production deployment of this
     /// backend.
     pub(crate) fn is_untested(&self) -> bool {
         // In production, these services have a network, clocks and failovers, so every fault can occur.
         let has_every_fault = ["etcd", "kubernetes", "s3"].iter().any(|backend| self.backend.starts_with(backend));
         let is_reboot = self.backend == "file" && self.scenario == "S25";
-        self.not_applicable.is_some() && (has_every_fault || is_reboot)
+        // Nothing is known about the production setups of a deployment that another program has added.
+        let is_added = label(&self.backend).is_none();
+        self.not_applicable.is_some() && (has_every_fault || is_reboot || is_added)
+    }
+
+    /// Describes each trial that did not complete, and each bug.
+    pub(crate) fn failures(&self) -> Vec<String> {
+        let name = self.name();
+        let describe = |rule| format!("BUG in {name}: {rule}, although the backend's capabilities rule that out");
+        let mut failures = Vec::from_iter(self.bugs.iter().map(describe));
+        if !self.errors.is_empty() {
+            failures.push(format!("{name} did not complete: {}", self.errors.join("; ")));
+        }
+        failures
     }
 
     /// Adds the result of a trial.
-    pub(crate) fn add_trial(&mut self, outcome: TrialResult<(Verdict, Vec<Line>)>) {
-        let (verdict, lines) = match outcome {
-            Ok(completed) => completed,
+    pub(crate) fn add_trial(&mut self, trial: TrialRecord) {
+        let verdict = match trial.result {
+            Ok(verdict) => verdict,
             Err(TrialError::NotApplicable(reason)) => {
                 self.not_applicable = Some(reason.to_owned());
                 return;
@@ -131,6 +153,7 @@ impl Cell {
             }
         };
         self.completed += 1;
+        self.bugs.extend(trial.bugs);
         // Round to 0.1 ms.
         self.outages_ms.push((verdict.outage.as_secs_f64() * 1e4).round() / 10.0);
         self.notices_ms.extend(verdict.notice_ms);
@@ -138,7 +161,7 @@ impl Cell {
         let broken = verdict.broken();
         if self.example.is_empty() || broken.len() > self.broken_in_example {
             let longest_finding = verdict.findings.iter().max_by_key(|finding| finding.duration);
-            self.example = abridged(lines, longest_finding.map_or(&[], |finding| &finding.evidence));
+            self.example = abridged(trial.lines, longest_finding.map_or(&[], |finding| &finding.evidence));
             self.broken_in_example = broken.len();
         }
 

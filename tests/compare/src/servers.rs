@@ -5,12 +5,18 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use lock_core::async_trait;
-use lock_lab::{Data, Probe, Server};
+use lock_lab::{Data, Probe, Server, WallClocks};
 
 use crate::TTL;
 use crate::error::{TrialError, TrialResult};
 
 /// The servers of a deployment and the faults that they support. Servers are indexed from 0.
+///
+/// The default methods pause, kill, restart and restore the servers. Implement [`clocks`](Self::clocks) for the faults
+/// of clocks. For failovers, implement [`hand_over`](Self::hand_over), and [`leader_says`](Self::leader_says) if the
+/// servers elect a leader. Otherwise implement [`fail_over`](Self::fail_over) and
+/// [`primary_probe`](Self::primary_probe). If replication is asynchronous, a failover is likely to look safe unless you
+/// also implement [`stop_replication`](Self::stop_replication).
 #[async_trait]
 pub trait Servers: Debug + Send + Sync {
     /// Returns all servers.
@@ -36,7 +42,7 @@ pub trait Servers: Debug + Send + Sync {
     }
 
     /// Returns whether the backend is a record store. A client of a record store first reads a lock, and then acquires
-    /// it with a write.
+    /// it with a write. It connects only to the first of the [`addresses`](Self::addresses), so list only one.
     fn is_record_store(&self) -> bool {
         false
     }
@@ -90,6 +96,11 @@ pub trait Servers: Debug + Send + Sync {
         None
     }
 
+    /// Returns the wall clocks that the servers were [started with](WallClocks::for_server), numbered like the servers.
+    fn clocks(&self) -> Option<&WallClocks> {
+        None
+    }
+
     /// Steps a server's wall clock forward.
     async fn set_clock_forward(&self, server: usize, by: Duration) -> TrialResult {
         self.set_clock_offset(server, by.as_secs().cast_signed())
@@ -97,8 +108,13 @@ pub trait Servers: Debug + Send + Sync {
 
     /// Sets how many seconds a server's wall clock is ahead of the real time.
     fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
-        let _ = (server, seconds);
-        Err(TrialError::NotApplicable("its locks do not expire by the wall clock"))
+        let clocks = self.clocks().ok_or(TrialError::NotApplicable("its servers' clocks cannot be set"))?;
+        if clocks.is_ignored_by(&self.all()[server], server) {
+            return Err(TrialError::NotApplicable(
+                "its server ignores the test's clock, as one that is linked statically does",
+            ));
+        }
+        Ok(clocks.set_offset(server, seconds)?)
     }
 
     /// Starts or ends a partition between a server and the others, while clients still reach it. With a primary and

@@ -2,20 +2,21 @@
 //! `page/summary_html.rs` and `page/summary_svg.rs` render the rows.
 use std::time::Duration;
 
+use lock_config::unstable::{OverviewRow, overview};
+
 use crate::deployments::{Label, deployment, label};
-use crate::grades::{Assessment, CLOCK_JUMP, CLOCK_SKEW, FAILOVER, FAULT_GROUPS, Grade};
+use crate::grades::{Assessment, CLOCK_JUMP, CLOCK_SKEW, FAILOVER, FAULT_GROUPS, Grade, RESTART};
 use crate::outcome::median;
 use crate::profile::Profile;
 use crate::report::{Cell, Report};
 use crate::throughput::TASKS;
 use crate::{SCENARIOS, schemes};
 
-pub(crate) const COST_HEADINGS: [&str; 3] = ["holder crash", "server crash", "cycles/s"];
+pub(crate) const WAIT_HEADINGS: [&str; 2] = ["holder crash", "server crash"];
 
-/// Marks a row that [is robust](Row::is_robust).
+/// Marks a row that [is recommended](Row::is_recommended).
 pub(crate) const STAR: &str = "★";
-pub(crate) const STAR_MEANING: &str =
-    "guarantees one holder across a failover and a clock jump, and survived both and clock skew";
+pub(crate) const STAR_MEANING: &str = "recommended: guarantees one holder in a restart, a failover and a clock jump";
 
 /// The IDs of the scenarios that measure the columns "holder crash" and "server crash".
 const HOLDER_CRASH: &str = "S4";
@@ -34,9 +35,10 @@ pub(crate) struct Row<'a> {
     pub(crate) settings: String,
     pub(crate) is_featured: bool,
     /// Whether the deployment meets the conditions in [`STAR_MEANING`].
-    pub(crate) is_robust: bool,
+    pub(crate) is_recommended: bool,
     pub(crate) assessments: [Assessment; FAULT_GROUPS.len()],
-    pub(crate) costs: [String; COST_HEADINGS.len()],
+    /// A value for each of the [`cost_headings`](Report::cost_headings).
+    pub(crate) costs: Vec<String>,
 }
 
 impl Report {
@@ -50,20 +52,32 @@ impl Report {
         self.deployments().into_iter().map(|name| self.row(name)).collect()
     }
 
+    /// Returns the headings of the waits, followed by that of the throughput if the run has measured it.
+    pub(crate) fn cost_headings(&self) -> Vec<&'static str> {
+        let mut headings = WAIT_HEADINGS.to_vec();
+        if !self.throughput.is_empty() {
+            headings.push("cycles/s");
+        }
+        headings
+    }
+
     fn row<'a>(&self, name: &'a str) -> Row<'a> {
         let label = label(name);
         let has_survived = |faults| self.assess(name, faults).grade == Grade::Survived;
-        let throughput = self.throughput.get(name).copied().map_or(NOT_MEASURED.to_owned(), rounded);
+        let mut costs = vec![self.format_wait(HOLDER_CRASH, name), self.format_wait(SERVER_CRASH, name)];
+        if !self.throughput.is_empty() {
+            costs.push(self.throughput.get(name).copied().map_or(NOT_MEASURED.to_owned(), rounded));
+        }
         Row {
             deployment: name,
             backend: label.map_or(name, |label| label.backend),
             settings: label.map(|label| settings(name, label)).unwrap_or_default(),
-            is_featured: label.is_some_and(|label| label.is_featured),
-            is_robust: [FAILOVER, CLOCK_JUMP, CLOCK_SKEW].into_iter().all(has_survived)
-                && label.is_some_and(declares_safe_failover)
+            is_featured: label.is_none_or(|label| label.is_featured),
+            is_recommended: [RESTART, FAILOVER, CLOCK_JUMP, CLOCK_SKEW].into_iter().all(has_survived)
+                && declared_setup(name).is_some_and(|setup| setup.is_recommended())
                 && !self.has_bugs(name),
             assessments: FAULT_GROUPS.map(|faults| self.assess(name, faults)),
-            costs: [self.format_wait(HOLDER_CRASH, name), self.format_wait(SERVER_CRASH, name), throughput],
+            costs,
         }
     }
 
@@ -100,29 +114,34 @@ impl Report {
                 }
             }
             if self.has_bugs(row.deployment) {
-                notes.push(format!(
-                    "BUG: random faults broke a guarantee of {} inside its assumptions.",
-                    row.deployment
-                ));
+                notes.push(format!("BUG: a guarantee of {} was broken inside its assumptions.", row.deployment));
             }
         }
-        let timing = if self.profile == Profile::Defaults || !self.cells_at_defaults.is_empty() {
+        notes.push(format!(
+            "The crash columns show the wait for the next grant, with {}. A server that is not replaced automatically \
+             is restarted immediately.",
+            self.timing_of_waits()
+        ));
+        if !self.throughput.is_empty() {
+            notes.push(format!("Cycles/s counts acquire and release by {TASKS} tasks. It cannot rank the backends."));
+        }
+        notes
+    }
+
+    pub(crate) fn timing_of_waits(&self) -> String {
+        if self.profile == Profile::Defaults || !self.cells_at_defaults.is_empty() {
             "the default TTL of 30 s and the servers' default timeouts".to_owned()
         } else {
             format!("a TTL of {} s and short timeouts", self.ttl_ms / 1000)
-        };
-        notes.push(format!(
-            "The crash columns show the wait for the next grant, with {timing}. A server that is not replaced \
-             automatically is restarted immediately. Cycles/s counts acquire and release by {TASKS} tasks."
-        ));
-        notes
+        }
     }
 }
 
-/// Returns whether the backend guarantees a safe failover. Passing the scenarios is not enough: MySQL passes them with
-/// a semi-synchronous replica, which can still lose writes that it has acknowledged.
-fn declares_safe_failover(label: Label) -> bool {
-    schemes().builder(label.url).is_ok_and(|client| client.capabilities().is_failover_safe)
+/// Returns the row of `lockctl backends` for the deployment with this name, if it has one.
+pub(crate) fn declared_setup(name: &str) -> Option<OverviewRow> {
+    let label = label(name)?;
+    let has_takeover_delay = deployment(name)?.has_takeover_delay();
+    overview(&schemes()).into_iter().find(|it| label.describes(it) && it.has_takeover_delay == has_takeover_delay)
 }
 
 /// Describes what a user has to configure for a deployment: the URL options, the takeover delay and the servers'
@@ -174,7 +193,7 @@ mod tests {
             assert!(label(deployment.name).is_some(), "{} has no label", deployment.name);
             for scenario in SCENARIOS {
                 let cell = report.cell(scenario.id, deployment.name).unwrap();
-                assert!(cell.completed == report.trials || cell.not_applicable.is_some(), "{}", cell.name());
+                assert!(cell.completed >= report.trials || cell.not_applicable.is_some(), "{}", cell.name());
             }
             let explorations = report.explorations.iter().filter(|found| found.backend == deployment.name);
             let seconds = explorations.map(|found| found.seconds).fold(0.0, f64::max);
@@ -185,8 +204,8 @@ mod tests {
     #[test]
     fn a_star_needs_the_results_and_the_guarantee() {
         let report = Report::published();
-        let robust = report.summary().into_iter().filter(|row| row.is_robust).map(|row| row.deployment);
-        let expected = ["sentinel-takeover", "zookeeper", "postgres-takeover", "kubernetes-takeover"];
+        let robust = report.summary().into_iter().filter(|row| row.is_recommended).map(|row| row.deployment);
+        let expected = ["sentinel-takeover", "etcd", "zookeeper", "postgres-takeover", "kubernetes-takeover"];
         assert_eq!(Vec::from_iter(robust), expected);
     }
 

@@ -7,7 +7,7 @@ use fastrand::Rng;
 use futures_util::future::{join_all, try_join_all};
 use lock_conformance::{Hold, Probe};
 use lock_core::internal::lock;
-use lock_core::{Clock, LockClient, LockName};
+use lock_core::{Clock, ExpiryClock, LockClient, LockName};
 use lock_lab::{Relay, WallClocks};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
@@ -32,6 +32,7 @@ pub struct Testbed {
     servers: Box<dyn Servers>,
     names: Vec<LockName>,
     ttl: Duration,
+    expiry_clock: ExpiryClock,
     /// Appended to the URL of each client.
     url_suffix: String,
     log: TrialLog,
@@ -70,8 +71,10 @@ impl Testbed {
             (observer_client.capabilities().longest_life(ttl) + delay).as_millis().try_into().unwrap_or(u64::MAX);
         log.record(Line::Trial(parameters));
 
+        let expiry_clock = observer_client.capabilities().expiry_clock;
         let observing = tokio::spawn(observe(observer_client, names[0].clone(), log.clone())).abort_handle();
-        Ok(Self { servers, names, ttl, url_suffix, log, rng, resource, workers: Mutex::default(), observer, observing })
+        let workers = Mutex::default();
+        Ok(Self { servers, names, ttl, expiry_clock, url_suffix, log, rng, resource, workers, observer, observing })
     }
 
     /// Starts `COUNT` worker processes and waits until they are ready to acquire locks.
@@ -115,8 +118,17 @@ impl Testbed {
         holds.into_iter().rfind(|hold| worker_of(hold.op) == worker.number())
     }
 
+    /// Returns the log so far.
+    pub(crate) fn lines(&self) -> Vec<Line> {
+        self.log.lines()
+    }
+
     pub(crate) fn servers(&self) -> &dyn Servers {
         &*self.servers
+    }
+
+    pub(crate) fn expiry_clock(&self) -> ExpiryClock {
+        self.expiry_clock
     }
 
     /// Returns the TTL that workers request for their leases.
@@ -274,9 +286,9 @@ impl Testbed {
         if self.servers.all().is_empty() { Ok(()) } else { holder.network().partition() }
     }
 
-    /// Makes all workers release their locks, and returns the trial's log.
-    pub(crate) async fn finish(self) -> Vec<Line> {
-        let workers = std::mem::take(&mut *lock(&self.workers));
+    /// Makes all workers release their locks.
+    pub(crate) async fn finish(&self) {
+        let workers = lock(&self.workers).clone();
         let closing = workers.iter().map(|worker| async {
             worker.network().heal();
             // Ignore the result, because closing fails if the worker was killed or the servers are down.
@@ -284,7 +296,6 @@ impl Testbed {
         });
         join_all(closing).await;
         sleep(2 * POLL_INTERVAL).await;
-        self.log.lines()
     }
 }
 

@@ -2,15 +2,17 @@ use std::time::Duration;
 
 use lock_core::internal::parse_duration;
 use lock_core::{Error, ErrorKind, LockClient, Result};
+use lock_lab::Server;
 use tokio::time::timeout;
 
 use crate::deployments::TAKEOVER_DELAY;
 use crate::error::{TrialError, TrialResult};
+use crate::hazard::{Assumptions, Hazard};
 use crate::profile::Profile;
 use crate::servers::Servers;
 use crate::testbed::Testbed;
 use crate::trial_log::{Line, TrialParameters};
-use crate::{DEFAULT_TTL, Deployment, Scenario, TTL, Verdict, schemes};
+use crate::{DEFAULT_TTL, Deployment, Rule, Scenario, TTL, Verdict, schemes};
 
 /// Long enough for any scenario to complete, unless it is stuck.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(400);
@@ -28,6 +30,32 @@ pub struct Trial {
     pub client: fn(&str) -> Result<LockClient>,
 }
 
+/// What remains of a trial, whether or not it completed.
+#[derive(Debug)]
+pub(crate) struct TrialRecord {
+    pub(crate) result: TrialResult<Verdict>,
+    pub(crate) lines: Vec<Line>,
+    /// The rules that were broken although the backend guarantees them under the scenario's faults.
+    pub(crate) bugs: Vec<Rule>,
+    /// What each server printed. It is kept only if the trial [failed](Self::has_failed).
+    pub(crate) server_output: Vec<String>,
+}
+
+impl TrialRecord {
+    fn new(result: TrialResult<Verdict>, lines: Vec<Line>) -> Self {
+        Self { result, lines, bugs: Vec::new(), server_output: Vec::new() }
+    }
+
+    /// Returns whether the trial found a bug, or did not complete.
+    pub(crate) fn has_failed(&self) -> bool {
+        match self.result {
+            Ok(_) => !self.bugs.is_empty(),
+            Err(TrialError::NotApplicable(_)) => false,
+            Err(_) => true,
+        }
+    }
+}
+
 impl Trial {
     /// Runs the trial and returns its verdict and event log.
     ///
@@ -40,16 +68,33 @@ impl Trial {
     ///
     /// Dropping the future kills every process that the trial started.
     pub async fn run(&self) -> TrialResult<(Verdict, Vec<Line>)> {
-        self.run_with_profile(Profile::Fast).await
+        let TrialRecord { result, lines, .. } = self.record(Profile::Fast).await;
+        Ok((result?, lines))
     }
 
-    pub(crate) async fn run_with_profile(&self, profile: Profile) -> TrialResult<(Verdict, Vec<Line>)> {
-        timeout(TRIAL_TIMEOUT, self.run_without_timeout(profile))
-            .await
-            .unwrap_or(Err(TrialError::timed_out(TRIAL_TIMEOUT)))
+    pub(crate) async fn record(&self, profile: Profile) -> TrialRecord {
+        let (testbed, assumptions) = match within_timeout(self.prepare(profile)).await {
+            Ok(prepared) => prepared,
+            Err(error) => return TrialRecord::new(Err(error), Vec::new()),
+        };
+        let played = within_timeout((self.scenario.play)(&testbed)).await;
+        if played.is_ok() {
+            testbed.finish().await;
+        }
+        let lines = testbed.lines();
+        let mut record = TrialRecord::new(played.map(|()| Verdict::of(&lines)), lines);
+        if let Ok(verdict) = &record.result {
+            let hazards = Hazard::of_scenario(self.scenario.id, testbed.servers().waits_for_all_replicas());
+            record.bugs = verdict.broken().into_keys().filter(|rule| assumptions.is_bug(*rule, &hazards)).collect();
+        }
+        if record.has_failed() {
+            let output = |server: &Server| server.output().unwrap_or_else(|error| error.to_string());
+            record.server_output = testbed.servers().all().iter().map(output).collect();
+        }
+        record
     }
 
-    async fn run_without_timeout(&self, profile: Profile) -> TrialResult<(Verdict, Vec<Line>)> {
+    async fn prepare(&self, profile: Profile) -> TrialResult<(Testbed, Assumptions)> {
         let servers = self.deployment.start_with(profile).await?;
         let ttl = if profile == Profile::Defaults { DEFAULT_TTL } else { self.ttl(&*servers)? };
         let parameters = TrialParameters {
@@ -60,10 +105,11 @@ impl Trial {
             longest_life_ms: 0,
         };
         let url_suffix = self.deployment.url_suffix(ttl);
+        let url = servers.direct_url() + &url_suffix;
+        let client = (self.client)(&url).map_err(std::io::Error::other)?;
+        let assumptions = Assumptions::of(&url, client.capabilities());
         let testbed = Testbed::new(servers, parameters, self.scenario.locks, ttl, url_suffix, self.client).await?;
-        (self.scenario.play)(&testbed).await?;
-        let lines = testbed.finish().await;
-        Ok((Verdict::of(&lines), lines))
+        Ok((testbed, assumptions))
     }
 
     /// Returns the TTL for the fast profile. In some scenarios, a lease has to outlast the recovery of the servers.
@@ -81,6 +127,10 @@ impl Trial {
             _ => TTL,
         })
     }
+}
+
+async fn within_timeout<T>(step: impl Future<Output = TrialResult<T>>) -> TrialResult<T> {
+    timeout(TRIAL_TIMEOUT, step).await.unwrap_or(Err(TrialError::timed_out(TRIAL_TIMEOUT)))
 }
 
 /// Creates a client from a lock URL that uses one of the [`schemes`]. A suffix such as `#takeover_delay=2s` sets that

@@ -56,6 +56,7 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("guide/tickets.md", "GitHub Actions", &["yaml"]),
     ("backends/writing-a-backend.md", "The manifest", &["toml"]),
     ("backends/writing-a-backend.md", "Running it", &["sh"]),
+    ("backends/writing-a-backend.md", "Comparing it with other backends", &["sh"]),
     ("backends/zookeeper.md", CLEANUP, &["sh"]),
     ("backends/zookeeper.md", CONNECT, &["sh"]),
     ("backends/zookeeper.md", PERMISSIONS, &["sh"]),

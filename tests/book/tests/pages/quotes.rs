@@ -2,6 +2,7 @@
 use crate::markdown::{Code, code, pages, read};
 
 const SOURCES: &[&str] = &[
+    "tests/pgtable/examples/compare.rs",
     "tests/pgtable/schema.sql",
     "tests/pgtable/src/lib.rs",
     "tests/pgtable/src/main.rs",

@@ -12,12 +12,12 @@ fn scripts(page: &str) -> Vec<Code> {
     code(page).into_iter().filter(|code| code.language == "sh" && !is_covered(code)).collect()
 }
 
-/// Checks a cargo command without running it. The slow tests run the `cargo add` lines, and
+/// Checks a cargo command without running it. The slow tests run the `cargo add` lines and the examples, and
 /// `scripts/test --full install` those of the README.
 fn assert_valid_cargo_command(line: &str) {
     match line.strip_prefix("cargo add --git URL fencelock --features ") {
         Some(list) => assert!(list.split(',').all(|feature| features().contains(feature)), "{line}"),
-        None if line.starts_with("cargo add ") => {}
+        None if line.starts_with("cargo add ") || line.starts_with("cargo run --example ") => {}
         None => assert!(read("README.md").lines().any(|known| known == line), "the README lacks {line}"),
     }
 }

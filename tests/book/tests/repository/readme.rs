@@ -6,10 +6,11 @@ use std::process::Command;
 use crate::{project, read};
 
 /// Only the scripts and the tests set these, for their child processes.
-const INTERNAL_VARIABLES: [&str; 11] = [
+const INTERNAL_VARIABLES: [&str; 12] = [
     "LOCK_CONFORMANCE_PROCESS",
     "LOCK_CONFORMANCE_TEST_SUITE",
     "LOCK_FUZZ_TARGET",
+    "LOCK_TEST_ADDED_DEPLOYMENT",
     "LOCK_TEST_COMPILER_MALLOC",
     "LOCK_TEST_CONTENDER",
     "LOCK_TEST_FLAW_OF_REDIS",

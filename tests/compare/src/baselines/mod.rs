@@ -1,8 +1,9 @@
 //! The baselines that fencelock's backends are compared with: two common Redis locking patterns, and the crate rslock.
 //! Each baseline is a lock-core backend too, so that only the protocol differs.
+use std::sync::OnceLock;
 use std::time::Duration;
 
-use lock_config::Schemes;
+use lock_config::{Scheme, Schemes};
 use lock_core::{Error, ErrorKind, LockUrl, Result};
 use lock_redlock::RedlockBackend;
 
@@ -29,16 +30,21 @@ pub(crate) const RSLOCK: &str = "rslock";
 /// The scheme of the Redlock backend with its default maximum TTL.
 pub(crate) const DEFAULT_REDLOCK: &str = "redlock-default";
 
-/// Returns the URL schemes that deployments can use: the built-in backends and the baselines.
+/// The schemes that the program has passed to [`main_with`](crate::main_with).
+pub(crate) static ADDED_SCHEMES: OnceLock<Vec<Scheme>> = OnceLock::new();
+
+/// Returns the URL schemes that deployments can use: the built-in backends, the baselines, and those that were passed
+/// to [`main_with`](crate::main_with).
 ///
 /// `redlock` is configured with a maximum TTL of 2 s, so that trials do not wait a minute after each server start.
 pub fn schemes() -> Schemes {
-    Schemes::builtin()
+    let built_in = Schemes::builtin()
         .with("redlock", |url| redlock(url, REDLOCK_MAX_TTL))
         .with(DEFAULT_REDLOCK, |url| redlock(url, DEFAULT_REDLOCK_MAX_TTL))
         .with(COUNTER, |url| Ok(CounterBackend::new(instances(url)?.remove(0))))
         .with(CLASSIC_REDLOCK, |url| Ok(ClassicRedlock::new(instances(url)?)))
-        .with(RSLOCK, |url| Ok(Rslock::new(server_urls(url)?)))
+        .with(RSLOCK, |url| Ok(Rslock::new(server_urls(url)?)));
+    ADDED_SCHEMES.get().into_iter().flatten().cloned().fold(built_in, Schemes::with_scheme)
 }
 
 fn redlock(url: &LockUrl, max_ttl: Duration) -> Result<RedlockBackend> {

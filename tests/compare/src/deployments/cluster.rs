@@ -101,8 +101,8 @@ impl Servers for Sharded {
         save(self.all()).await
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
-        Ok(self.clocks.set_offset(server, seconds)?)
+    fn clocks(&self) -> Option<&WallClocks> {
+        Some(&self.clocks)
     }
 
     async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> TrialResult {

@@ -3,10 +3,10 @@ use std::time::Duration;
 
 use etcd_client::Client;
 use lock_core::async_trait;
-use lock_lab::{ETCD, PeerNetwork, Probe, Server};
+use lock_lab::{ETCD, PeerNetwork, Probe, Server, WallClocks};
 
 use super::{Deployment, multi_host_url};
-use crate::error::{TrialError, TrialResult};
+use crate::error::TrialResult;
 use crate::servers::Servers;
 
 pub(super) const DEPLOYMENT: Deployment = Deployment {
@@ -15,8 +15,9 @@ pub(super) const DEPLOYMENT: Deployment = Deployment {
     program: Some(ETCD),
     start: || {
         Box::pin(async {
-            let (network, servers) = PeerNetwork::etcd(|setup, _| setup).await?;
-            Ok(Box::new(Cluster { servers, network }) as _)
+            let clocks = WallClocks::new(3)?;
+            let (network, servers) = PeerNetwork::etcd(|setup, index| clocks.for_server(setup, index)).await?;
+            Ok(Box::new(Cluster { servers, network, clocks }) as _)
         })
     },
 };
@@ -33,6 +34,7 @@ pub(super) fn leader_probe() -> Probe {
 struct Cluster {
     servers: [Server; 3],
     network: PeerNetwork,
+    clocks: WallClocks,
 }
 
 #[async_trait]
@@ -53,10 +55,8 @@ impl Servers for Cluster {
         Some(Duration::from_secs(9))
     }
 
-    fn set_clock_offset(&self, _: usize, _: i64) -> TrialResult {
-        Err(TrialError::NotApplicable(
-            "its leases use a monotonic clock, and the tests cannot set the wall clock of a Go program",
-        ))
+    fn clocks(&self) -> Option<&WallClocks> {
+        Some(&self.clocks)
     }
 
     async fn set_partitioned(&self, server: usize, is_partitioned: bool) -> TrialResult {

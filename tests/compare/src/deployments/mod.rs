@@ -1,5 +1,6 @@
 //! The lock services that are compared. Each file starts the servers of one service and injects faults into them.
 use std::net::SocketAddr;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -32,7 +33,7 @@ pub(crate) use labels::{Label, label};
 /// The text that introduces the takeover delay in a URL that is passed to [`client`](crate::client).
 pub(crate) const TAKEOVER_DELAY: &str = "#takeover_delay=";
 
-/// All deployments, in the order of the results.
+/// The built-in deployments, in the order of the results.
 ///
 /// If the name of a deployment ends in `-takeover`, its clients have a takeover delay of one TTL. The last three
 /// deployments are not fencelock backends: two implement common Redis locking patterns, and one is the crate rslock.
@@ -41,6 +42,7 @@ pub const DEPLOYMENTS: &[Deployment] = &[
     redis::DEPLOYMENT,
     redis_replica::DEPLOYMENT,
     redis_replica::DELAYED,
+    redis_replica::CONFIRMED,
     sentinel::UNCONFIRMED,
     sentinel::ONE_REPLICA,
     sentinel::BOTH_REPLICAS,
@@ -65,6 +67,9 @@ pub const DEPLOYMENTS: &[Deployment] = &[
     redlock_classic::DEPLOYMENT,
     rslock::DEPLOYMENT,
 ];
+
+/// The deployments that the program has passed to [`main_with`](crate::main_with).
+pub(crate) static ADDED_DEPLOYMENTS: OnceLock<Vec<Deployment>> = OnceLock::new();
 
 /// A lock backend together with the servers that it runs on.
 #[derive(Clone, Copy, Debug)]
@@ -138,6 +143,16 @@ fn multi_host_url(scheme: &str, addresses: &[SocketAddr]) -> String {
     format!("{scheme}://{}", hosts.join(","))
 }
 
+/// Returns the built-in deployments, followed by the added ones.
+pub(crate) fn all() -> impl Iterator<Item = &'static Deployment> {
+    DEPLOYMENTS.iter().chain(ADDED_DEPLOYMENTS.get().into_iter().flatten())
+}
+
+/// Returns the deployments that run if the command line selects none.
+pub(crate) fn default_selection() -> &'static [Deployment] {
+    ADDED_DEPLOYMENTS.get().filter(|added| !added.is_empty()).map_or(DEPLOYMENTS, Vec::as_slice)
+}
+
 pub(crate) fn deployment(name: &str) -> Option<&'static Deployment> {
-    DEPLOYMENTS.iter().find(|deployment| deployment.name == name)
+    all().find(|deployment| deployment.name == name)
 }

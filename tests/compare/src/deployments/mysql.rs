@@ -109,8 +109,8 @@ impl Servers for Replicated {
         Some(Duration::from_secs(6))
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
-        Ok(self.clocks.set_offset(server, seconds)?)
+    fn clocks(&self) -> Option<&WallClocks> {
+        Some(&self.clocks)
     }
 
     fn primary_probe(&self) -> Option<Probe> {

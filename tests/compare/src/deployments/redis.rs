@@ -93,7 +93,7 @@ impl Servers for SingleServer {
         save(&self.server).await
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
-        Ok(self.clocks.set_offset(server, seconds)?)
+    fn clocks(&self) -> Option<&WallClocks> {
+        Some(&self.clocks)
     }
 }

@@ -23,6 +23,19 @@ pub(super) const DELAYED: Deployment = Deployment {
     start: || start_delayed(TTL),
 };
 
+pub(super) const CONFIRMED: Deployment = Deployment {
+    name: "redis-wait-1",
+    about: "redis-replica with replicas=1; the promoted replica gets a new one",
+    program: Some(REDIS),
+    start: || {
+        Box::pin(async {
+            let mut servers = Replicated::start("redis").await?;
+            servers.spare = Some(Server::start(redis).await?);
+            Ok(Box::new(servers) as _)
+        })
+    },
+};
+
 pub(super) fn delayed_with_default_timing() -> Starting {
     start_delayed(DEFAULT_TTL)
 }
@@ -41,6 +54,8 @@ pub(super) struct Replicated {
     scheme: &'static str,
     lock_delay: Option<Duration>,
     servers: [Server; 2],
+    /// If grants need the replica's confirmation, this server becomes the replica after a failover.
+    spare: Option<Server>,
     replication: Relay,
     clocks: WallClocks,
 }
@@ -48,19 +63,15 @@ pub(super) struct Replicated {
 impl Replicated {
     pub(super) async fn start(scheme: &'static str) -> TrialResult<Self> {
         let clocks = WallClocks::new(2)?;
-        let primary = Server::start(|port| {
-            clocks.for_server(redis(port).with_args(["--repl-diskless-sync-delay", "0"]), PRIMARY)
-        })
-        .await?;
+        let setup = |port, index| clocks.for_server(redis(port).with_args(["--repl-diskless-sync-delay", "0"]), index);
+        let primary = Server::start(|port| setup(port, PRIMARY)).await?;
         let replication = Relay::to(primary.address()).await?;
         let replica_args = ["--replicaof".to_owned(), "127.0.0.1".to_owned(), replication.address().port().to_string()];
         let is_synchronized = Probe::new("INFO replication\r\nQUIT\r\n", "master_link_status:up");
-        let replica = Server::start(|port| {
-            clocks.for_server(redis(port).with_args(replica_args.clone()).with_probe(is_synchronized.clone()), REPLICA)
-        })
-        .await?;
+        let replica_setup = |port| setup(port, REPLICA).with_args(replica_args.clone());
+        let replica = Server::start(|port| replica_setup(port).with_probe(is_synchronized.clone())).await?;
         let servers = [primary, replica];
-        Ok(Self { scheme, lock_delay: None, servers, replication, clocks })
+        Ok(Self { scheme, lock_delay: None, servers, spare: None, replication, clocks })
     }
 }
 
@@ -75,12 +86,25 @@ impl Servers for Replicated {
     }
 
     fn url(&self, addresses: &[SocketAddr]) -> String {
-        let options = self.lock_delay.map(|delay| format!("?lock_delay={delay:?}")).unwrap_or_default();
+        let options = match self.lock_delay {
+            Some(delay) => format!("?lock_delay={delay:?}"),
+            None if self.waits_for_all_replicas() => "?replicas=1".to_owned(),
+            None => String::new(),
+        };
         format!("{}://{}{options}", self.scheme, addresses[0])
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
-        Ok(self.clocks.set_offset(server, seconds)?)
+    fn waits_for_all_replicas(&self) -> bool {
+        self.spare.is_some()
+    }
+
+    fn recovery_ttl(&self) -> Option<Duration> {
+        // No grant is confirmed until a replica has synchronized, which can take two seconds.
+        self.waits_for_all_replicas().then_some(Duration::from_secs(6))
+    }
+
+    fn clocks(&self) -> Option<&WallClocks> {
+        Some(&self.clocks)
     }
 
     async fn save(&self) -> TrialResult {
@@ -120,6 +144,10 @@ impl Servers for Replicated {
 
     async fn hand_over(&self) -> TrialResult<Option<Vec<SocketAddr>>> {
         super::redis::command(&self.servers[REPLICA], &["REPLICAOF", "NO", "ONE"]).await?;
-        Ok(Some(vec![self.servers[REPLICA].address()]))
+        let promoted = self.servers[REPLICA].address();
+        if let Some(spare) = &self.spare {
+            super::redis::command(spare, &["REPLICAOF", "127.0.0.1", &promoted.port().to_string()]).await?;
+        }
+        Ok(Some(vec![promoted]))
     }
 }

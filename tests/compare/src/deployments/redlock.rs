@@ -77,7 +77,7 @@ impl Servers for Independent {
         super::redis::save(&self.servers).await
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
-        Ok(self.clocks.set_offset(server, seconds)?)
+    fn clocks(&self) -> Option<&WallClocks> {
+        Some(&self.clocks)
     }
 }

@@ -119,8 +119,8 @@ impl Servers for Monitored {
         save(&self.all()[..DATA_SERVERS]).await
     }
 
-    fn set_clock_offset(&self, server: usize, seconds: i64) -> TrialResult {
-        Ok(self.clocks.set_offset(server, seconds)?)
+    fn clocks(&self) -> Option<&WallClocks> {
+        Some(&self.clocks)
     }
 
     fn data_servers(&self) -> usize {

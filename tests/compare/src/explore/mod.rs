@@ -3,11 +3,10 @@
 //! An exploration is a series of [rounds](round). Each round starts new servers and workers, and injects the faults of
 //! a [schedule]. The round's log is then checked for [violations].
 //!
-//! Each violation is attributed to a [hazard] that the backend's declared assumptions rule out. A violation without
+//! Each violation is attributed to a [`Hazard`] that the backend's capabilities do not cover. A violation without
 //! such a hazard is a bug. Every third round avoids those hazards, so that they cannot hide a bug.
 //!
 //! Finally, the schedule of each kind of violation is [reduced](reduce) to the faults that the violation needs.
-mod hazard;
 mod incident;
 mod occurrences;
 mod reduce;
@@ -26,7 +25,6 @@ use std::io::BufWriter;
 use std::path::Path;
 use std::time::Duration;
 
-pub(crate) use hazard::Hazard;
 pub(crate) use results::Exploration;
 pub(crate) use round::Subject;
 use tokio::time::timeout;
@@ -38,6 +36,7 @@ use self::round::{Purpose, Round};
 use self::schedule::{Fault, Step};
 use self::violations::Violation;
 use crate::error::TrialResult;
+use crate::hazard::Hazard;
 use crate::trial_log;
 
 /// An exploration ends after this many rounds have failed to complete.
@@ -163,7 +162,7 @@ impl Candidate {
 
         // Put the likeliest causes first, and among equally likely ones the most recent.
         incidents.sort_by_key(|Incident { step, injected, span }| {
-            let is_aimed = violation.cause.is_some_and(|hazard| hazard.is_aim_of(step.fault));
+            let is_aimed = violation.cause.is_some_and(|hazard| step.fault.aims_at(hazard));
             let affects_servers = !matches!(step.fault, Fault::Worker(..));
             Reverse((is_aimed, injected.was_primary, affects_servers, span.start))
         });

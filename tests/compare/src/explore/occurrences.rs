@@ -2,10 +2,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::hazard::Hazard;
 use super::incident::Incident;
 use super::roles::Roles;
 use super::schedule::{Fault, ServerFault, WorkerFault};
+use crate::hazard::Hazard;
 use crate::span::{NEVER, Span};
 
 /// A paused server resumes before the end of its pause is recorded. This is the maximum time between the two.

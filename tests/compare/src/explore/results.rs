@@ -3,9 +3,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::hazard::Hazard;
 use super::round::{Round, Subject};
 use super::violations::{Kind, healthy_losses};
+use crate::hazard::Hazard;
 use crate::profile::Profile;
 use crate::trial_log::{Line, history};
 

@@ -5,13 +5,13 @@ use futures_util::future::try_join_all;
 use lock_core::{BootTime, Clock};
 use tokio::time::{sleep, timeout};
 
-use super::hazard::{Assumptions, Hazard};
 use super::incident::{Incident, Injected};
 use super::occurrences::{Occurrence, Topology, occurrences};
 use super::schedule::{Fault, Step, WORKERS};
 use super::server_faults::{Failover, Service};
 use super::worker_faults::Workers;
 use crate::error::{TrialError, TrialResult};
+use crate::hazard::{Assumptions, Hazard};
 use crate::profile::Profile;
 use crate::span::Span;
 use crate::trial_log::{Line, TrialLog, history, worker_of};
@@ -66,11 +66,10 @@ impl Round {
         let starting = subject.deployment.start_with(subject.profile);
         let servers = timeout(START_TIMEOUT, starting).await.map_err(|_| TrialError::timed_out(START_TIMEOUT))??;
         let ttl = if subject.profile == Profile::Fast { servers.failover_ttl() } else { DEFAULT_TTL };
-        let backend = client(&servers.direct_url()).map_err(std::io::Error::other)?;
-        let mut assumptions = Assumptions::declared_by(backend.capabilities());
-        if subject.deployment.has_takeover_delay() {
-            assumptions.add_takeover_delay();
-        }
+        let url_suffix = subject.deployment.url_suffix(ttl);
+        let url = servers.direct_url() + &url_suffix;
+        let client = client(&url).map_err(std::io::Error::other)?;
+        let assumptions = Assumptions::of(&url, client.capabilities());
         let topology = Topology {
             servers: servers.all().len(),
             data_servers: servers.data_servers(),
@@ -80,7 +79,7 @@ impl Round {
 
         let log = TrialLog::default();
         let service = Service::new(servers, &log).await?;
-        let workers = Workers::start(&service, ttl, subject.deployment.url_suffix(ttl), subject.seed, &log).await?;
+        let workers = Workers::start(&service, ttl, url_suffix, subject.seed, &log).await?;
         let ScheduleResult { mut incidents, duration, stuck } = tokio::select! {
             result = run_schedule(steps, purpose, &avoided, &service, &workers, ttl, &log) => result?,
             () = service.observe_roles() => unreachable!("it never returns"),
@@ -173,7 +172,7 @@ async fn run_step(
     sleep(ttl.mul_f64(step.start)).await;
     let start = now();
     let time = ttl.mul_f64(step.duration);
-    let is_avoided = avoided.iter().any(|hazard| hazard.is_aim_of(step.fault));
+    let is_avoided = avoided.iter().any(|hazard| step.fault.aims_at(*hazard));
     let result = match step.fault {
         Fault::Server(offset, fault) => {
             let Some(target) = service.target(offset, fault) else { return Ok(None) };

@@ -3,6 +3,8 @@
 use fastrand::Rng;
 use lock_lab::Direction;
 
+use crate::hazard::Hazard;
+
 /// The number of worker processes that run at any time.
 pub(super) const WORKERS: usize = 4;
 
@@ -66,6 +68,25 @@ pub(super) enum ServerFault {
     Partition,
     /// Sets the server's wall clock forward by this many TTLs, or back if the number is negative.
     ClockJump(f64),
+}
+
+impl Fault {
+    /// Returns whether the fault is meant to cause `hazard`. Other faults can still lead to it, as a pause can lead to
+    /// a failover.
+    pub(super) fn aims_at(self, hazard: Hazard) -> bool {
+        match hazard {
+            Hazard::Restart => matches!(self, Self::Server(_, ServerFault::Kill)),
+            Hazard::Failover => matches!(self, Self::ManualFailover | Self::PlannedFailover),
+            Hazard::SplitBrain => matches!(self, Self::PlannedFailover),
+            Hazard::PausedLeader => matches!(self, Self::Server(_, ServerFault::Pause)),
+            Hazard::ClockForward => matches!(self, Self::Server(_, ServerFault::ClockJump(ttls)) if ttls > 0.0),
+            Hazard::ClockSkew => matches!(self, Self::Server(_, ServerFault::ClockJump(_))),
+            Hazard::ClientClockSkew => matches!(self, Self::Worker(_, WorkerFault::ClockJump(_))),
+            Hazard::MajorityRestart | Hazard::FailoverInMigration | Hazard::UnreachableServer | Hazard::Restore => {
+                false
+            }
+        }
+    }
 }
 
 /// Returns the schedule of a round, in order of start.

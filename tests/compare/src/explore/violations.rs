@@ -8,11 +8,11 @@ use lock_conformance::{History, Hold, Oracle, What};
 use lock_core::BootTime;
 use serde::{Deserialize, Serialize};
 
-use super::hazard::Hazard;
 use super::incident::Incident;
 use super::round::Round;
 use super::schedule::{Fault, WorkerFault};
 use crate::checks::fencing;
+use crate::hazard::Hazard;
 use crate::rule::{Finding, Rule};
 use crate::span::Span;
 use crate::trial_log::{Access, Fence, Line, history, worker_of};

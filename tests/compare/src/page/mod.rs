@@ -84,9 +84,7 @@ impl Report {
             }
             ul {
                 @for (program, version) in &self.servers { li { (program) ": " (version) } }
-                @for cell in self.cells.iter().filter(|cell| !cell.errors.is_empty()) {
-                    li { (cell.name()) " did not complete: " (cell.errors.join("; ")) }
-                }
+                @for failure in self.cells.iter().flat_map(Cell::failures) { li { (failure) } }
             }
             p {
                 "Passing a few trials does not prove that a backend is safe. All processes ran on one host, with a "
@@ -105,11 +103,6 @@ impl Report {
 }
 
 impl Cell {
-    /// Returns the cell's name, which is its anchor in the page and its argument for `--picture`.
-    pub(crate) fn name(&self) -> String {
-        format!("{}-{}", self.scenario, self.backend)
-    }
-
     fn title(&self) -> String {
         format!("Timeline for {}: {}", self.backend, title(&self.scenario))
     }

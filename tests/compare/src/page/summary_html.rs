@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use crate::deployments::deployment;
 use crate::grades::{Assessment, FAULT_GROUPS, Grade};
 use crate::report::Report;
-use crate::summary_rows::{COST_HEADINGS, Row, STAR, STAR_MEANING};
+use crate::summary_rows::{Row, STAR, STAR_MEANING};
 
 impl Report {
     pub(super) fn summary_tables(&self) -> Markup {
@@ -21,19 +21,19 @@ impl Report {
                 }
                 li { (STAR) " " (STAR_MEANING) }
             }
-            (table(&featured))
+            (table(&featured, &self.cost_headings()))
             @for note in notes { p.note { (note) } }
             dl.legend {
                 @for faults in FAULT_GROUPS { div { dt { (faults.name) } dd { (faults.meaning) } } }
             }
             p.note { "Select a cell to see its timeline." }
             @if !featured.is_empty() && !others.is_empty() { h2 #settings { "Other settings" } }
-            (table(&others))
+            (table(&others, &self.cost_headings()))
         }
     }
 }
 
-fn table(rows: &[Row<'_>]) -> Markup {
+fn table(rows: &[Row<'_>], cost_headings: &[&str]) -> Markup {
     html! {
         @if !rows.is_empty() {
             table.grid.summary {
@@ -41,15 +41,15 @@ fn table(rows: &[Row<'_>]) -> Markup {
                     tr {
                         td {}
                         @for faults in FAULT_GROUPS { th scope="col" title=(faults.meaning) { (faults.name) } }
-                        @for heading in COST_HEADINGS { th.number scope="col" { (heading) } }
+                        @for heading in cost_headings { th.number scope="col" { (heading) } }
                     }
                 }
                 tbody {
                     @for row in rows {
-                        tr.robust[row.is_robust] {
+                        tr.robust[row.is_recommended] {
                             th scope="row" title=[deployment(row.deployment).map(|found| found.about)] {
                                 (row.backend) " " span.settings { (row.settings) }
-                                @if row.is_robust { " " (STAR) }
+                                @if row.is_recommended { " " (STAR) }
                             }
                             @for assessment in &row.assessments { (cell(assessment)) }
                             @for cost in &row.costs { td.number { (cost) } }
@@ -78,7 +78,7 @@ fn cell(Assessment { grade, timeline, reason }: &Assessment) -> Markup {
 }
 
 /// Returns the CSS class that colors a grade.
-pub(super) fn class(grade: Grade) -> &'static str {
+fn class(grade: Grade) -> &'static str {
     match grade {
         Grade::Survived => "good",
         Grade::FenceHeld => "fair",

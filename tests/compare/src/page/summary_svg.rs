@@ -1,10 +1,10 @@
-//! Draws the featured rows of the summary as `docs/images/summary.svg`, which the README shows.
+//! Draws the featured rows of the summary as `docs/images/summary.svg`, which the README shows. The picture answers
+//! only which setup survives which fault, and how long the wait after a crash is.
 use maud::{Markup, PreEscaped, html};
 
-use super::summary_html::class;
-use crate::grades::{CLOCK_SKEW, FAULT_GROUPS, Grade};
+use crate::grades::{FaultGroup, Grade, OVERVIEW_FAULTS};
 use crate::report::Report;
-use crate::summary_rows::{COST_HEADINGS, Row, STAR, STAR_MEANING};
+use crate::summary_rows::{Row, STAR, STAR_MEANING, WAIT_HEADINGS};
 use crate::timeline::STYLE;
 
 /// The width of the picture, chosen so that the README shows it without scaling. All lengths are in pixels.
@@ -14,19 +14,18 @@ const LINE: usize = 15;
 const PADDING: usize = 9;
 
 /// The left edges of the columns.
-const SETTINGS: usize = 114;
-const GRADES: usize = 306;
-const COSTS: usize = GRADES + FAULT_GROUPS.len() * GRADE_WIDTH;
+const BACKEND: usize = 22;
+const SETTINGS: usize = 128;
+const RESULTS: usize = 340;
+const WAITS: usize = RESULTS + OVERVIEW_FAULTS.len() * RESULT_WIDTH;
 
-const GRADE_WIDTH: usize = 46;
-const COST_WIDTH: usize = 49;
+const RESULT_WIDTH: usize = 78;
+const WAIT_WIDTH: usize = 46;
 
-/// How many characters fit into a line, in the widest common font.
-const SETTINGS_CHARACTERS: usize = 28;
-const NOTE_CHARACTERS: usize = 140;
+/// How many characters of the settings fit into a line, in the widest common font.
+const SETTINGS_CHARACTERS: usize = 31;
 
-/// The left edge of each grade in the legend.
-const LEGEND: [usize; Grade::ALL.len()] = [8, 104, 326, 452, 560];
+const PAUSED_HOLDER: &str = "No setup stops a holder that is paused for longer than its lease: only fencing does.";
 
 impl Report {
     /// Returns the picture as SVG, if the run has a summary.
@@ -36,14 +35,15 @@ impl Report {
             return None;
         }
 
-        let mut parts = vec![legend(), headings(4 * LINE)];
-        let mut top = 5 * LINE + PADDING;
+        let mut parts = vec![headings()];
+        let mut top = 3 * LINE + PADDING;
         for group in rows.chunk_by(|one, other| one.backend == other.backend) {
             parts.push(separator(top));
             for row in group {
-                let settings = textwrap::wrap(&row.settings, SETTINGS_CHARACTERS);
+                let fits = row.settings.len() <= SETTINGS_CHARACTERS;
+                let settings = if fits { vec![row.settings.as_str()] } else { row.settings.split(", ").collect() };
                 let height = settings.len() * LINE + PADDING;
-                parts.push(draw_row(row, top, height));
+                parts.push(self.draw_row(row, top, height));
                 for (index, line) in settings.iter().enumerate() {
                     parts.push(html! { text x=(SETTINGS) y=(top + 1 + (index + 1) * LINE) { (line) } });
                 }
@@ -53,11 +53,10 @@ impl Report {
         parts.push(separator(top));
 
         top += PADDING / 2;
-        let mut notes = vec![format!("{STAR} {STAR_MEANING}. Clock skew: {}.", CLOCK_SKEW.meaning)];
-        notes.extend(self.notes(&rows));
-        for line in notes.iter().flat_map(|note| textwrap::wrap(note, NOTE_CHARACTERS)) {
+        let waits = format!("The waits are with {}.", self.timing_of_waits());
+        for note in [&format!("{STAR} {STAR_MEANING}."), &waits, PAUSED_HOLDER] {
             top += LINE;
-            parts.push(html! { text.small x=(MARGIN) y=(top) { (line) } });
+            parts.push(html! { text.small x=(MARGIN) y=(top) { (note) } });
         }
 
         let height = top + MARGIN;
@@ -70,67 +69,73 @@ impl Report {
             }
         })
     }
+
+    /// Draws a row, except for its settings.
+    fn draw_row(&self, row: &Row<'_>, top: usize, height: usize) -> Markup {
+        let middle = top + height / 2;
+        html! {
+            @if row.is_recommended {
+                rect.robust x=(MARGIN / 2) y=(top) width=(WIDTH - MARGIN) height=(height) {}
+                text x=(MARGIN) y=(top + 1 + LINE) { (STAR) }
+            }
+            text.heading x=(BACKEND) y=(top + 1 + LINE) { (row.backend) }
+            @for (column, faults) in OVERVIEW_FAULTS.into_iter().enumerate() {
+                (self.tile(row.deployment, faults, result_x(column), middle))
+            }
+            @for (column, wait) in row.costs.iter().take(WAIT_HEADINGS.len()).enumerate() {
+                text.right x=(wait_x(column)) y=(middle + 4) { (wait) }
+            }
+        }
+    }
+
+    /// Draws what `faults` did to `deployment`, centered at `x` and `y`.
+    fn tile(&self, deployment: &str, faults: FaultGroup, x: usize, y: usize) -> Markup {
+        let grade = self.assess(deployment, faults).grade;
+        let (class, text) = match grade {
+            Grade::Survived => ("good", grade.meaning()),
+            Grade::FencingFailed if self.two_holders(deployment, faults).is_none() => ("bad", "bad token"),
+            Grade::FenceHeld | Grade::FencingFailed => ("bad", "two holders"),
+            Grade::Untested => ("untested", grade.meaning()),
+            Grade::CannotOccur => ("impossible", grade.meaning()),
+        };
+        let width = RESULT_WIDTH - 4;
+        html! {
+            g class=(class) {
+                rect x=(x - width / 2) y=(y - 9) width=(width) height="18" rx="3" {}
+                text x=(x) y=(y + 4) { (text) }
+            }
+        }
+    }
 }
 
 fn separator(y: usize) -> Markup {
     html! { line.lane x1=(MARGIN) x2=(WIDTH - MARGIN) y1=(y) y2=(y) {} }
 }
 
-fn legend() -> Markup {
-    html! {
-        @for (grade, left) in Grade::ALL.into_iter().zip(LEGEND) {
-            (tile(grade, left + 12, LINE + 2, 24))
-            text x=(left + 30) y=(LINE + 6) { (grade.meaning()) }
-        }
-    }
-}
-
-/// Draws the column headings, one word per line. The last word of each heading is one line below `baseline`, and the
-/// other words are stacked above it.
-fn headings(baseline: usize) -> Markup {
+/// Draws the column headings, one word per line, with the last word of each in the third line.
+fn headings() -> Markup {
     let heading = |text: &str, x: usize, class: &str| {
         html! {
             @for (index, word) in text.rsplit(' ').enumerate() {
-                text class={ "small " (class) } x=(x) y=(baseline + LINE - index * (LINE - 2)) { (word) }
+                text class=(class) x=(x) y=(3 * LINE + 2 - index * (LINE - 2)) { (word) }
             }
         }
     };
     html! {
-        text.heading x=(GRADES + 4) y=(baseline - LINE) { "What each fault did" }
-        text.heading.right x=(WIDTH - MARGIN) y=(baseline - LINE) { "What it costs" }
-        @for (column, faults) in FAULT_GROUPS.iter().enumerate() { (heading(faults.name, grade_x(column), "center")) }
-        @for (column, text) in COST_HEADINGS.iter().enumerate() { (heading(text, cost_x(column), "right")) }
-    }
-}
-
-/// Draws a row, except for its settings.
-fn draw_row(row: &Row<'_>, top: usize, height: usize) -> Markup {
-    let middle = top + height / 2;
-    html! {
-        @if row.is_robust { rect.robust x=(MARGIN / 2) y=(top) width=(WIDTH - MARGIN) height=(height) {} }
-        @if row.is_robust { text.right x=(GRADES - 1) y=(middle + 4) { (STAR) } }
-        text.heading x=(MARGIN) y=(top + 1 + LINE) { (row.backend) }
-        @for (column, assessment) in row.assessments.iter().enumerate() {
-            (tile(assessment.grade, grade_x(column), middle, GRADE_WIDTH - 6))
+        text x=(SETTINGS) y=(3 * LINE + 2) { "URL options and settings" }
+        text.heading x=(RESULTS + 2) y=(LINE + 1) { "What each fault did to a held lock" }
+        text.heading.right x=(WIDTH - MARGIN) y=(LINE + 1) { "Wait after a" }
+        @for (column, faults) in OVERVIEW_FAULTS.iter().enumerate() {
+            (heading(faults.name, result_x(column), "center"))
         }
-        @for (column, cost) in row.costs.iter().enumerate() { text.right x=(cost_x(column)) y=(middle + 4) { (cost) } }
+        @for (column, text) in WAIT_HEADINGS.iter().enumerate() { (heading(text, wait_x(column), "right")) }
     }
 }
 
-/// Draws the symbol of a grade on its colour, centered at `x` and `y`.
-fn tile(grade: Grade, x: usize, y: usize, width: usize) -> Markup {
-    html! {
-        g class=(class(grade)) {
-            rect x=(x - width / 2) y=(y - 9) width=(width) height="18" rx="3" {}
-            text x=(x) y=(y + 5) { (grade.symbol()) }
-        }
-    }
+fn result_x(column: usize) -> usize {
+    RESULTS + column * RESULT_WIDTH + RESULT_WIDTH / 2
 }
 
-fn grade_x(column: usize) -> usize {
-    GRADES + column * GRADE_WIDTH + GRADE_WIDTH / 2
-}
-
-fn cost_x(column: usize) -> usize {
-    COSTS + (column + 1) * COST_WIDTH
+fn wait_x(column: usize) -> usize {
+    WAITS + (column + 1) * WAIT_WIDTH
 }

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use lock_core::ExpiryClock;
 use lock_lab::WallClocks;
 
 use super::{Scenario, contend_with_holder, split_into_overlapping_majorities};
@@ -22,6 +23,9 @@ async fn run(testbed: &Testbed) -> TrialResult {
     if testbed.servers().all().is_empty() {
         return jump_on_the_host(testbed, jump).await;
     }
+    if testbed.expiry_clock() == ExpiryClock::Client {
+        return jump_on_a_client(testbed, jump).await;
+    }
     let [holder, next] = testbed.workers().await?;
     let shared_server = split_into_overlapping_majorities(testbed, &holder, &next).await?;
     // In a consensus group, it is the leader that expires leases, so its clock is the one to change.
@@ -41,6 +45,19 @@ async fn jump_on_the_host(testbed: &Testbed, jump: Duration) -> TrialResult {
     let next = testbed.spawn_worker(&clock.variables(0)).await?;
     holder.acquire().await?;
     holder.read().await?;
+    testbed.set_worker_clock(&clock, jump.as_secs().cast_signed())?;
+
+    contend_with_holder(testbed, &holder, &next).await
+}
+
+/// Runs the scenario for a backend whose locks expire by the clock of the client that requests them.
+async fn jump_on_a_client(testbed: &Testbed, jump: Duration) -> TrialResult {
+    let clock = WallClocks::new(1)?;
+    let [holder] = testbed.workers().await?;
+    let next = testbed.spawn_worker(&clock.variables(0)).await?;
+    holder.acquire().await?;
+    holder.read().await?;
+    testbed.partition_during_recovery(&holder)?;
     testbed.set_worker_clock(&clock, jump.as_secs().cast_signed())?;
 
     contend_with_holder(testbed, &holder, &next).await

@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use lock_compare::{Deployment, Fence, Rule, Scenario, Servers, Testbed, TrialResult, Verdict, WorkerCommand};
 use lock_lab::Server;
 
-use crate::flawed_clients::{DEADLINE_FROM_RESPONSE, ONE_THREAD, OWN_TOKENS, UNCHECKED_RELEASE};
+use crate::flawed_clients::{CLIENT_CLOCK, DEADLINE_FROM_RESPONSE, ONE_THREAD, OWN_TOKENS, UNCHECKED_RELEASE};
 use crate::scenarios::{deployment, run_trial, scenario};
 
 /// One Redis server, with a URL scheme that selects a flawed client.
@@ -34,6 +34,7 @@ fn flawed(scheme: &'static str) -> Deployment {
     }
     // `Deployment::start` is a function pointer, which cannot capture `scheme`.
     let start = match scheme {
+        CLIENT_CLOCK => || start(CLIENT_CLOCK),
         DEADLINE_FROM_RESPONSE => || start(DEADLINE_FROM_RESPONSE),
         UNCHECKED_RELEASE => || start(UNCHECKED_RELEASE),
         OWN_TOKENS => || start(OWN_TOKENS),
@@ -55,6 +56,10 @@ fn assert_breaks(verdict: &Verdict, rules: &[Rule]) {
 
 pub(crate) async fn a_deadline_that_counts_from_the_reply_lets_two_in() {
     assert_breaks(&run_trial(scenario("S2"), flawed(DEADLINE_FROM_RESPONSE)).await, &[Rule::OneHolder]);
+}
+
+pub(crate) async fn a_clock_jump_hits_a_client_if_locks_expire_by_its_clock() {
+    assert_breaks(&run_trial(scenario("S12"), flawed(CLIENT_CLOCK)).await, &[Rule::OneHolder]);
 }
 
 pub(crate) async fn a_release_without_a_check_allows_two_holders() {

@@ -1,10 +1,10 @@
 //! Redis lock clients with one deliberate flaw each.
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use lock_core::{
-    Attempt, Backend, Capabilities, Claim, Clock, Contention, Error, ErrorKind, Extension, FencingToken, Grant, Holder,
-    LockClient, LockName, Release, Result, Scope, async_trait,
+    Attempt, Backend, Capabilities, Claim, Clock, Contention, Error, ErrorKind, ExpiryClock, Extension, FencingToken,
+    Grant, Holder, LockClient, LockName, Release, Result, Scope, async_trait,
 };
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, Script};
@@ -23,7 +23,10 @@ pub(crate) const OWN_TOKENS: &str = "own-tokens";
 /// Leases are extended and monitored on the application's thread, which can be blocked.
 pub(crate) const ONE_THREAD: &str = "one-thread";
 
-const FLAWS: [&str; 4] = [DEADLINE_FROM_RESPONSE, UNCHECKED_RELEASE, OWN_TOKENS, ONE_THREAD];
+/// A lock expires by the wall clock of the client that requests it.
+pub(crate) const CLIENT_CLOCK: &str = "client-clock";
+
+const FLAWS: [&str; 5] = [CLIENT_CLOCK, DEADLINE_FROM_RESPONSE, UNCHECKED_RELEASE, OWN_TOKENS, ONE_THREAD];
 
 /// With this variable, the test program is lock-compare, and the workers on `redis:` have the flaw that it names.
 pub(crate) const FLAW_OF_REDIS: &str = "LOCK_TEST_FLAW_OF_REDIS";
@@ -38,7 +41,7 @@ pub(crate) fn client(url: &str) -> Result<LockClient> {
         return lock_compare::client(&url);
     }
     let mut schemes = lock_compare::schemes();
-    for flaw in [DEADLINE_FROM_RESPONSE, UNCHECKED_RELEASE, OWN_TOKENS] {
+    for flaw in [CLIENT_CLOCK, DEADLINE_FROM_RESPONSE, UNCHECKED_RELEASE, OWN_TOKENS] {
         schemes = schemes.with(flaw, move |url| {
             let mut settings = url.settings();
             let host = &settings.hosts()[0];
@@ -82,10 +85,19 @@ impl Flawed {
 #[async_trait]
 impl Backend for Flawed {
     fn capabilities(&self) -> Capabilities {
-        Capabilities::new(Scope::Network, "none: this backend is deliberately flawed")
+        let mut capabilities = Capabilities::new(Scope::Network, "none: this backend is deliberately flawed");
+        if self.flaw == CLIENT_CLOCK {
+            capabilities.expiry_clock = ExpiryClock::Client;
+        }
+        capabilities
     }
 
     async fn try_acquire(&self, claim: &Claim) -> Result<Attempt> {
+        if self.flaw == CLIENT_CLOCK {
+            let now = UNIX_EPOCH.elapsed().unwrap().as_secs();
+            let expiry = "redis.call('TIME')[1] + redis.call('TTL', KEYS[1]) + 1";
+            self.run(&format!("return {expiry} < {now} and redis.call('DEL', KEYS[1]) or 0"), claim).await?;
+        }
         let clock = Clock::system();
         let script =
             "return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) and redis.call('INCR', KEYS[2]) or 0";

@@ -99,3 +99,13 @@ pub(crate) async fn a_delayed_response_on_a_record_store_is_that_of_the_write() 
     assert!(lines.iter().take_while(|line| !is_second(line)).any(is_held), "{lines:?}");
     assert_kept(&verdict, &[Rule::OneHolder]);
 }
+
+pub(crate) async fn one_confirming_replica_keeps_a_lock_through_a_failover() {
+    assert_kept(&run_trial(scenario("S10"), deployment("redis-wait-1")).await, &[Rule::OneHolder]);
+}
+
+pub(crate) async fn a_clock_jump_on_etcd_gives_no_second_holder() {
+    let verdict = run_trial(scenario("S12"), deployment("etcd")).await;
+    assert_kept(&verdict, &[Rule::OneHolder]);
+    assert_fenced(&verdict);
+}

@@ -2,11 +2,11 @@ use lock_conformance::Event;
 use lock_core::FencingToken;
 
 use super::*;
-use crate::explore::hazard::Assumptions;
 use crate::explore::incident::Injected;
 use crate::explore::occurrences::{Topology, occurrences};
 use crate::explore::roles::{Promotion, Roles};
 use crate::explore::schedule::{ServerFault, Step};
+use crate::hazard::Assumptions;
 use crate::trial_log::Effect;
 
 const TTL: Duration = Duration::from_secs(2);
@@ -48,7 +48,7 @@ fn round(url: &str, lines: &[Vec<Line>], incidents: &[Incident], promotions: &[u
         duration: Duration::ZERO,
         stuck: Vec::new(),
         topology,
-        assumptions: Assumptions::declared_by(crate::client(url).unwrap().capabilities()),
+        assumptions: Assumptions::of(url, crate::client(url).unwrap().capabilities()),
         incidents: incidents.to_vec(),
         hazards: occurrences(incidents, &roles, topology, TTL),
         lines: lines.concat(),
