@@ -21,10 +21,15 @@ struct Case {
 }
 
 const CASES: [Case; 4] = [
-    Case { old: Kind::Redis, new: Kind::Etcd, is_switched: false, lacks: &[Need::Fifo] },
-    Case { old: Kind::Etcd, new: Kind::Postgres, is_switched: true, lacks: &[] },
-    Case { old: Kind::Postgres, new: Kind::Redis, is_switched: true, lacks: &[Need::Fifo] },
-    Case { old: Kind::Redlock, new: Kind::ZooKeeper, is_switched: true, lacks: &[Need::Fifo, Need::TtlChange] },
+    Case { old: Kind::Redis, new: Kind::Etcd, is_switched: false, lacks: &[Need::Detach, Need::Fifo] },
+    Case { old: Kind::Etcd, new: Kind::Postgres, is_switched: true, lacks: &[Need::Detach] },
+    Case { old: Kind::Postgres, new: Kind::Redis, is_switched: true, lacks: &[Need::Detach, Need::Fifo] },
+    Case {
+        old: Kind::Redlock,
+        new: Kind::ZooKeeper,
+        is_switched: true,
+        lacks: &[Need::Detach, Need::Fifo, Need::TtlChange],
+    },
 ];
 
 fn main() -> ExitCode {
