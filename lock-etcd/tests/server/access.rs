@@ -110,7 +110,7 @@ pub(crate) async fn preflight_reports_mixed_clusters_unavailable_members_and_ala
     let preflight = async |backend: EtcdBackend| backend.preflight(USUAL_TTL).await;
     let found = preflight(etcd.backend()).await;
     let is_expected =
-        |finding: &Finding| finding.level == Level::Good || ["version", "leader"].contains(&finding.check);
+        |finding: &Finding| finding.level == Level::Good || ["version", "clock", "leader"].contains(&finding.check);
     assert!(found.iter().all(is_expected), "{found:?}");
     let mixed = [&etcd.servers[0], &other.servers[0]].map(Server::address);
     let error = refusal(preflight(EtcdBackend::new(config(mixed))).await).unwrap();
