@@ -37,7 +37,8 @@ pub(super) fn replication_commands(is_stopped: bool) -> &'static [&'static str] 
             "CLIENT KILL TYPE master",
         ]
     } else {
-        &["ACL SETUSER default +psync +sync", "CONFIG SET masteruser \"\"", "CONFIG SET masterauth \"\""]
+        // SYNC stays denied. A replica falls back to it after PSYNC was refused, and would then never confirm a write.
+        &["ACL SETUSER default +psync", "CONFIG SET masteruser \"\"", "CONFIG SET masterauth \"\""]
     }
 }
 
