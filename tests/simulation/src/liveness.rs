@@ -373,7 +373,14 @@ fn check_reservation(world: &World, ledger: &Ledger, number: usize, operation: &
     }
     let name = operation.plan.name();
     let since = world.now().saturating_sub(TURN + scenario.clock_margin() * 2 + scenario.call_time() * 4);
+    // A crashed writer keeps readers out for its TTL, and so also the writers that wait behind them in their client.
+    let was_behind_reader = ledger.operations[..number].iter().any(|earlier| {
+        earlier.client == operation.client
+            && earlier.plan.kind == Kind::Shared
+            && earlier.wait_ended_at.is_none_or(|at| at >= since)
+    });
     let is_overdue = ledger.busy_until(name).max(operation.started_at) < since
+        && !was_behind_reader
         && !world.has_host_faults_since(ledger.clients[operation.client].host, since);
     check!(world, name, !is_overdue, "op {number} still waits for {name}, which is only reserved");
 }
