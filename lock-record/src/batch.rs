@@ -73,7 +73,7 @@ impl Call {
     }
 
     fn max_pause(&self) -> Duration {
-        if self.claim.is_last_retry { Duration::ZERO } else { max_pause(self.claim.ttl) }
+        if self.claim.is_last_retry { Duration::ZERO } else { max_pause(self.claim.schedule_ttl()) }
     }
 
     /// Returns a refusal to report in place of a waiter's failed write, if the waiter's next request can repeat that
@@ -149,7 +149,7 @@ impl<S: Store> Batcher<S> {
         // Other calls must not do that. On a store that is merely slow, the concurrent batches would conflict, and each
         // conflict would start more batches.
         if claim.is_last_retry {
-            match timeout(max_last_pause(claim.ttl), receiver.recv()).await {
+            match timeout(max_last_pause(claim.schedule_ttl()), receiver.recv()).await {
                 Ok(outcome) => return outcome.unwrap_or_else(aborted),
                 Err(_) => self.start_if_queued(claim),
             }
@@ -262,7 +262,7 @@ impl<S: Store> Batcher<S> {
 
             if call.operation == Operation::Extend {
                 // Give up early. Otherwise lock-core would report a missing response instead of the conflicts.
-                limit = limit.min(retry_interval(call.claim.ttl));
+                limit = limit.min(retry_interval(call.claim.schedule_ttl()));
             }
             // The first retry ignores how long an attempt takes, so that a single conflict does not fail a call even on
             // a slow store. An extension needs no such exception, because lock-core retries it.

@@ -57,6 +57,8 @@ pub struct Claim {
     /// time for a retry.
     #[doc(hidden)]
     pub is_last_retry: bool,
+    /// For an extension, the TTL of the lease that depends on it. See [`schedule_ttl`](Self::schedule_ttl).
+    pub(crate) lease_ttl: Duration,
     /// How much longer the caller is willing to wait for the lock. It is set for an acquire that is allowed to queue.
     #[doc(hidden)]
     pub remaining_wait: Duration,
@@ -88,6 +90,7 @@ impl Claim {
             about,
             unsure: false,
             is_last_retry: false,
+            lease_ttl: Duration::MAX,
             remaining_wait: Duration::MAX,
             token: None,
             above: None,
@@ -116,6 +119,13 @@ impl Claim {
     #[doc(hidden)]
     pub fn is_health_check(&self) -> bool {
         self.purpose == Purpose::HealthCheck
+    }
+
+    /// Returns the TTL by which a backend has to limit its delays of this call. It is below the requested TTL if the
+    /// lease also depends on a shorter grant, as in a migration or for a ticket.
+    #[doc(hidden)]
+    pub fn schedule_ttl(&self) -> Duration {
+        self.ttl.min(self.lease_ttl)
     }
 
     /// Returns the information to store with a waiter. Its `since` field is the time at which the wait began.

@@ -145,8 +145,8 @@ impl LockGuard {
 
     /// Extends the lease to `ttl` from now, and uses that TTL for all later extensions.
     ///
-    /// `ttl` replaces the remaining time, and is not added to it. A lease is never shortened, so `ttl` must be at least
-    /// [`remaining`](Lease::remaining). A failed extension does not shorten the lease either.
+    /// `ttl` counts from now, and is not added to the [`remaining`](Lease::remaining) time. It must be at least that
+    /// long, since a lease cannot be shortened. After a failed extension, the lease keeps its deadline.
     ///
     /// A [`max_hold`](crate::Lock::max_hold) still applies.
     ///
@@ -202,13 +202,13 @@ impl LockGuard {
                 format!("lock {name:?}: cannot extend to {ttl:?}: the TTL was fixed at {fixed:?} on acquisition");
             return Err(Error::new(ErrorKind::Unsupported, message));
         }
-        lease.request_extension(ttl).await
+        lease.request_extension(Some(ttl)).await
     }
 
-    /// Checks that the service still has the grant, by an extension with the current TTL.
+    /// Checks that the service still has the grant, by an extension.
     pub(crate) async fn confirm(&self) -> Result<()> {
         self.check_not_lost()?;
-        self.lease.request_extension(self.ttl().max(self.context.settings.capabilities.ttl_min)).await
+        self.lease.request_extension(None).await
     }
 
     /// Applies `options` from now on, to a lock that was acquired with the default hold options.

@@ -118,7 +118,7 @@ async fn request_ticket(
         }
         let ticket = service.admin_call(ticket::issue(backend, &lease, ttl)).await?;
         // The keeper sends this extension, so that it knows for how long to retry a release after a failure.
-        lease.request_extension(ttl).await?;
+        lease.request_extension(Some(ttl)).await?;
         Ok(ticket)
     };
     let wait = |error: Error, delay| async move {

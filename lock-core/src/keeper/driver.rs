@@ -355,7 +355,8 @@ impl Driver {
     fn send_extend(&mut self, request: ExtendRequest, claim: &Claim) {
         let context = Arc::clone(&self.context);
         let metrics = self.metrics.clone();
-        let claim = Claim { ttl: request.ttl, is_last_retry: request.is_last_retry, ..claim.clone() };
+        let ExtendRequest { ttl, lease_ttl, is_last_retry, .. } = request;
+        let claim = Claim { ttl, lease_ttl, is_last_retry, ..claim.clone() };
         let extensions = self.io.extensions.get_or_insert_default();
         let min_timeout = if extensions.len() < MAX_LONG_EXTENSIONS { request.timeout } else { Duration::ZERO };
         extensions.spawn(calls::extend(context, metrics, request, min_timeout, claim, self.bearer.clone()));

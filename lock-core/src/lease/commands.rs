@@ -14,7 +14,7 @@ use crate::{Release, Result};
 #[derive(Debug)]
 pub(crate) enum Command {
     Extend {
-        ttl: Duration,
+        ttl: Option<Duration>,
         reply: oneshot::Sender<Result<()>>,
     },
     Release {

@@ -8,8 +8,8 @@ use super::handle::Lease;
 use crate::Result;
 
 impl Lease {
-    /// Makes the keeper extend the lease with `ttl`, and waits for the result.
-    pub(crate) async fn request_extension(self: &Arc<Self>, ttl: Duration) -> Result<()> {
+    /// Makes the keeper extend the lease, and waits for the result. Without `ttl`, it requests the claim's TTL again.
+    pub(crate) async fn request_extension(self: &Arc<Self>, ttl: Option<Duration>) -> Result<()> {
         let (reply, response) = oneshot::channel();
         // If the keeper has ended, `send` drops `reply`, so the wait below fails immediately.
         self.commands.send(Command::Extend { ttl, reply });

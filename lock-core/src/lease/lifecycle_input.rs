@@ -14,8 +14,8 @@ pub(crate) enum LeaseStatus {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum CommandKind {
-    /// Requests an extension with this TTL.
-    Extend(Duration),
+    /// Requests an extension with this TTL, or else with the one that was requested last.
+    Extend(Option<Duration>),
     Verify,
     /// Replaces the options. The new `min_hold` and `max_hold` count from the moment of the replacement.
     SetOptions(HoldOptions),

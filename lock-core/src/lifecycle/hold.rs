@@ -119,7 +119,7 @@ impl Hold {
             }
             Some(CommandKind::Extend(ttl)) => {
                 step.act(Action::TakeCommand);
-                self.send(step, ttl, Purpose::Extend);
+                self.send(step, ttl.unwrap_or(step.remote.claim.ttl), Purpose::Extend);
             }
             Some(CommandKind::Verify) => {
                 step.act(Action::TakeCommand);
@@ -154,9 +154,9 @@ impl Hold {
         let moves_deadline = purpose == Purpose::Extend;
         let is_last_retry = step.now >= self.last_retry(step);
         let timeout = schedule::extension_timeout(ttl);
-        let request = ExtendRequest { sent_at: step.now, ttl, timeout, is_last_retry, moves_deadline };
-        let max_wait =
-            step.settings.op_timeout.min(schedule::retry_interval(self.validity.ttl)).max(min_interval(step));
+        let lease_ttl = self.validity.ttl;
+        let request = ExtendRequest { sent_at: step.now, ttl, timeout, lease_ttl, is_last_retry, moves_deadline };
+        let max_wait = step.settings.op_timeout.min(schedule::retry_interval(lease_ttl)).max(min_interval(step));
         self.state = State::Extending { request, until: self.retry_by(step, request).min(step.now + max_wait) };
         step.remote.on_extend_sent(ttl);
         step.act(Action::SendExtend(request));

@@ -124,6 +124,8 @@ pub(crate) struct ExtendRequest {
     /// How long the call may take before it is cancelled. A hung call may hold a connection or mutex that the next call
     /// needs.
     pub(crate) timeout: Duration,
+    /// The TTL that the service granted last, from which the times of the retries follow.
+    pub(crate) lease_ttl: Duration,
     /// See [`Claim::is_last_retry`].
     pub(crate) is_last_retry: bool,
     /// If false, the request only checks that the grant exists.

@@ -58,8 +58,9 @@ impl Bearer {
     /// Extends all three grants. The lease lasts as long as the shortest of them.
     pub(crate) async fn extend(&self, backend: &dyn Backend, claim: &Claim) -> Result<Extension> {
         let own = self.own_claim(claim);
-        let marker = self.marker(claim);
-        let lock = self.lock(claim);
+        let Claim { lease_ttl, is_last_retry, .. } = *claim;
+        let marker = Claim { lease_ttl, is_last_retry, ..self.marker(claim) };
+        let lock = Claim { lease_ttl, is_last_retry, ..self.lock(claim) };
         match try_join3(backend.extend(&own), extend(backend, &marker), extend(backend, &lock)).await {
             Ok((Extension::Extended { ttl, place }, marker_ttl, lock_ttl)) => {
                 Ok(Extension::extended_at(ttl.min(marker_ttl).min(lock_ttl), join_place(own.token, place.as_ref())))

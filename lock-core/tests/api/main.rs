@@ -37,6 +37,7 @@ mod send;
 mod settings;
 mod shared;
 mod short_lived_errors;
+mod shorter_grants;
 mod spawning;
 mod spawning_runtimes;
 mod stub;

@@ -66,6 +66,7 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed::new(Near, 7_869_938_259_501_926_534),     // close overlooks a longer grant
     Seed::new(Near, 6_832_326_700_928_846_067),     // a slot stays free behind waiters with one permit
     Seed::new(Record, 3116),                        // an extension waits for a dead connection
+    Seed::new(Record, 71_066),                      // a store ignores a shorter lease
     Seed::new(Far, 1762),                           // an overtaken response prolongs the lease
     Seed::new(Crowd, 2275),                         // other readers make a reader lose its lease
     Seed::new(Crowd, 142),                          // writers overtake a writer

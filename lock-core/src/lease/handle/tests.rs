@@ -102,8 +102,8 @@ fn only_an_extension_or_the_end_moves_the_deadline() {
 fn a_cancelled_extension_is_dropped_and_a_closed_queue_refuses_commands() {
     let commands = lease(&Clock::system()).commands;
     let (reply, receiver) = oneshot::channel();
-    commands.send(Command::Extend { ttl: TTL, reply });
-    assert_eq!((commands.peek(), commands.has_release()), (Some(CommandKind::Extend(TTL)), false));
+    commands.send(Command::Extend { ttl: Some(TTL), reply });
+    assert_eq!((commands.peek(), commands.has_release()), (Some(CommandKind::Extend(Some(TTL))), false));
     assert!(commands.push(Command::Release { reply: oneshot::channel().0 }));
     drop(receiver);
     assert_eq!((commands.peek(), commands.has_release()), (Some(CommandKind::Release), true));

@@ -17,7 +17,7 @@ fn manual_holder() -> Harness {
 }
 
 fn extend(holder: &mut Harness, now: u64, ttl: u64) -> &mut Harness {
-    holder.command = Some(CommandKind::Extend(ms(ttl)));
+    holder.command = Some(CommandKind::Extend(Some(ms(ttl))));
     holder.send(now, Wakeup).does("TakeCommand, SendExtend")
 }
 
@@ -100,7 +100,7 @@ fn max_hold_limits_the_grant_and_each_extension() {
 fn a_released_lease_refuses_commands_and_stays_for_min_hold() {
     let mut holder = Harness::holder(HoldOptions { min_hold: ms(2000), ..HoldOptions::default() });
     holder.lease = LeaseStatus::Released;
-    holder.command = Some(CommandKind::Extend(ms(TTL)));
+    holder.command = Some(CommandKind::Extend(Some(ms(TTL))));
     holder.send(200, Wakeup).does("TakeCommand, ReportExtension").waits_until(200);
     holder.wake().waits_until(2000).wake().does("StopWatch, BeginCleanup, SendRelease");
 }

@@ -201,7 +201,7 @@ impl World {
             possible.push(Disturbance::Overload);
         }
         if keeper.holds(self.now) && keeper.command.is_none() {
-            possible.extend([CommandKind::Extend(TTL + TICK), CommandKind::Verify].map(Disturbance::Command));
+            possible.extend([CommandKind::Extend(Some(TTL + TICK)), CommandKind::Verify].map(Disturbance::Command));
         }
         possible
     }
