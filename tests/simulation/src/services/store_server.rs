@@ -95,11 +95,13 @@ impl StoreServer {
         if self.get(key).map(|stored| stored.version) != previous {
             return None;
         }
-        if record.create_before.is_some_and(|limit| self.read_clock() >= limit) {
+        // As on MySQL, the condition and the response have the same time. Two readings can differ by the skew.
+        let now = self.read_clock();
+        if record.create_before.is_some_and(|limit| now >= limit) {
             return None;
         }
         self.replace(key, Some(record), forced);
-        Some(self.get(key)?.with_time(self.read_clock()))
+        Some(self.get(key)?.with_time(now))
     }
 
     pub(super) fn delete(&self, key: &Key, version: u64) {
