@@ -205,8 +205,8 @@ impl Schemes {
         )
     }
 
-    /// Connects to the service that a URL or a [`LockConfig`] specifies, runs the preflight checks and returns a
-    /// client.
+    /// Connects to the service that a URL or a [`LockConfig`] specifies, checks that its settings are safe for
+    /// locks, and returns a client.
     ///
     /// It retries a transient failure, such as throttling or an election, for up to 15 s with the default timeouts. A
     /// refused connection fails immediately. Each preflight warning is logged as a `lock.finding` tracing event at
@@ -261,7 +261,8 @@ impl Schemes {
     }
 }
 
-/// Connects to the service at `url`, runs the preflight checks and returns a client. It supports the built-in schemes.
+/// Connects to the service at `url`, checks that its settings are safe for locks, and returns a client. It supports the
+/// built-in schemes. It does not check permissions: [`LockClient::preflight`] does.
 ///
 /// # Errors
 ///
@@ -293,7 +294,7 @@ pub fn connect_blocking(url: &str) -> Result<LockClient> {
 }
 
 impl LockConfig {
-    /// Connects to the service, runs the preflight checks and returns a client. This calls [`Schemes::connect`] with
+    /// Connects to the service, checks its settings, and returns a client. This calls [`Schemes::connect`] with
     /// the built-in schemes.
     ///
     /// # Errors

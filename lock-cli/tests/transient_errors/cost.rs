@@ -1,6 +1,6 @@
 //! The requests and connections of one `lockctl run -n job true` with a new name, at a round trip of 50 ms.
 //!
-//! Each test also prints its row of the table in `docs/backends/performance.md`. The time is not checked.
+//! Each test also prints its row of the table in `docs/data/benchmarks.txt`. The time is not checked.
 use std::env;
 use std::time::Duration;
 

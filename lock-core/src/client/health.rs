@@ -3,6 +3,15 @@
 //! Only a grant proves anything, since a full or read-only server can still report that a lock is held. The trial lock
 //! has one of a few fixed names, because some backends keep data for each name forever. A client keeps its name until
 //! that name is held or fails, so clients spread over only as many names as they need.
+//!
+//! Some backends treat the claim specially:
+//!
+//! - Files, ZooKeeper, Kubernetes, MySQL and PostgreSQL also test that they can create a new name, since a quota or a
+//!   permission may forbid only that. MySQL tests for space once a write has found its table full.
+//! - etcd adds no revision to its history.
+//! - Redis reads the state of a lock delay first. The claim is exempt from the delay, so that it does not start one.
+//! - A migration does not repair its record, which would make that of a rehearsal permanent.
+//! - Redis Cluster has a trial lock for each primary. Behind a proxy the shards are unknown, so only one is checked.
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 

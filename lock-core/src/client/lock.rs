@@ -122,13 +122,13 @@ impl Lock {
         self
     }
 
-    /// Sets the total timeout for [`acquire`](Self::acquire). It applies even if the service does not respond.
+    /// Sets how long [`acquire`](Self::acquire) waits for a grant. That applies even if the service does not respond.
     ///
     /// The default is the client's wait, which is unlimited unless configured. With a wait of zero, the client makes a
     /// single attempt, which is limited only by the timeout for each response.
     ///
-    /// With a [takeover delay](crate::LockClientBuilder::takeover_delay), this timeout limits only the wait for the
-    /// grant, and not the delay that follows the grant.
+    /// With a [takeover delay](crate::LockClientBuilder::takeover_delay), the call can take longer, since the delay
+    /// follows the grant.
     pub fn wait(mut self, wait: Duration) -> Self {
         self.options.wait = Some(wait);
         self

@@ -1,7 +1,8 @@
 //! The requests that read and change the queue of one lock.
 //!
 //! The client crate sends a request as soon as its future is created. So if two futures are created before the first is
-//! awaited, their requests share a round trip. The server handles them in order.
+//! awaited, their requests share a round trip. The server handles them in order. The crate does not set
+//! `TCP_NODELAY`, though, so the kernel often holds back the second request for a round trip.
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 

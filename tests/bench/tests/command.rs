@@ -22,9 +22,11 @@ fn it_prints_the_tables_of_the_performance_page_and_draws_their_ratios() {
     let printed = String::from_utf8(output.stdout).unwrap();
     let tables = Vec::from_iter(printed.split_terminator("\n\n").map(|table| Vec::from_iter(table.lines())));
     assert_eq!(tables.len(), 7, "{printed}");
+    let published =
+        [include_str!("../../../docs/backends/performance.md"), include_str!("../../../docs/data/benchmarks.txt")];
     for table in &tables {
         let [head, _, row] = table[..] else { panic!("{printed}") };
-        assert!(include_str!("../../../docs/backends/performance.md").contains(head), "{head}");
+        assert!(published.iter().any(|file| file.contains(head)), "{head}");
         assert!(row.starts_with("| file |") && row.split('|').count() == head.split('|').count(), "{printed}");
     }
     let [_, _, rates, ratio, ..] = Vec::from_iter(tables[0][2].split(" | "))[..] else { panic!("{printed}") };

@@ -3,6 +3,8 @@
 //! Clients may disagree about the number of permits, which this module calls a client's limit. The gate's holder tries
 //! only the slots below its own limit. It shows that limit in the gate's label, so that waiters with a higher limit can
 //! use the remaining slots.
+//!
+//! A free permit needs only a read of the gate, since the gate's writes would double its cost on ZooKeeper.
 use std::time::Duration;
 
 use super::slot_locks::Slots;

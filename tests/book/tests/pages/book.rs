@@ -6,7 +6,6 @@ use crate::secured::{CONNECT, PERMISSIONS, UPGRADE};
 
 /// The page, section and language of the blocks that a dedicated test runs.
 const DEDICATED: &[(&str, &str, &[&str])] = &[
-    ("reference/compatibility.md", UPGRADE, &["sh"]),
     ("reference/configuration.md", "Fields", &["sh", "toml"]),
     ("guide/conformance.md", "Testing a service", &["yaml"]),
     ("backends/etcd.md", CONNECT, &["sh"]),
@@ -22,7 +21,6 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("backends/kubernetes.md", PERMISSIONS, &["yaml"]),
     ("backends/kubernetes.md", "A Deployment with one leader", &["yaml"]),
     ("reference/lock-fence.md", "Stores", &["sql"]),
-    ("reference/macos.md", "Confirming it on a Mac", &["sh"]),
     ("guide/migration.md", "Between backends", &["sh", "toml"]),
     ("guide/migration.md", "With downtime", &["toml"]),
     ("guide/migration.md", "SET NX", &["sh"]),
@@ -54,6 +52,7 @@ const DEDICATED: &[(&str, &str, &[&str])] = &[
     ("backends/s3.md", "GitHub Actions", &["yaml"]),
     ("backends/s3.md", PERMISSIONS, &["json"]),
     ("guide/tickets.md", "GitHub Actions", &["yaml"]),
+    ("reference/upgrading.md", UPGRADE, &["sh"]),
     ("backends/writing-a-backend.md", "The manifest", &["toml"]),
     ("backends/writing-a-backend.md", "Running it", &["sh"]),
     ("backends/writing-a-backend.md", "Comparing it with other backends", &["sh"]),
@@ -72,11 +71,8 @@ pub(crate) async fn every_piece_of_code_is_run() {
     for page in pages() {
         for code in code(&page) {
             let is_run = match code.language.as_str() {
-                // Diagrams and a synopsis.
-                "text" => matches!(
-                    page.as_str(),
-                    "internals/architecture.md" | "internals/client.md" | "reference/lockctl.md"
-                ),
+                // A diagram and a synopsis.
+                "text" => matches!(page.as_str(), "internals/architecture.md" | "reference/lockctl.md"),
                 "rust" | "rust,no_run" | "sh" => true,
                 _ => is_quote(&page, &code) || has_dedicated_test(&page, &code),
             };

@@ -81,7 +81,8 @@ pub(crate) async fn each_backends_page_states_its_declared_assumption() {
         assert_states(&format!("backends/{page}.md"), assumption);
     }
     let delayed = Schemes::builtin().builder("redis://host").unwrap().takeover_delay(Duration::from_secs(30)).unwrap();
-    assert_states("reference/takeover-delay.md", delayed.capabilities().assumption);
+    let (added, _backends_own) = delayed.capabilities().assumption.split_once("; or").unwrap();
+    assert_states("reference/takeover-delay.md", added);
 }
 
 fn assert_states(page: &str, assumption: &str) {

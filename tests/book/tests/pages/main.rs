@@ -73,7 +73,7 @@ fn main() -> ExitCode {
         scripts::a_force_release_applies_to_the_holder_that_was_seen,
         structure::every_page_is_in_the_folder_of_its_part,
         structure::every_backends_page_has_the_same_sections,
-        structure::only_the_compatibility_page_names_older_releases,
+        structure::only_the_compatibility_pages_name_older_releases_or_link_to_upgrades,
     ];
     let of_redis = tests![
         fencing::redis::a_hash_refuses_late_writes,

@@ -7,7 +7,6 @@ const SOURCES: &[&str] = &[
     "tests/pgtable/src/lib.rs",
     "tests/pgtable/src/main.rs",
     "tests/pgtable/tests/conformance.rs",
-    "lock-config/examples/worker.rs",
     "tests/book/tests/pages/fencing/zookeeper.rs",
     "tests/book/tests/pages/other_tools.rs",
     "tests/book/tests/pages/upgrade.rs",

@@ -172,7 +172,7 @@ pub(crate) async fn the_postgres_example_works_with_tls_and_the_printed_sql() {
     terminal.substitute("psql", admin.get_program().display().to_string());
     terminal.substitute("db.example.com", address.to_string());
     terminal.substitute("$ADMIN_URL", format!("postgres://postgres@{address}/shop"));
-    let upgrade = only("reference/compatibility.md", UPGRADE, "sh");
+    let upgrade = only("reference/upgrading.md", UPGRADE, "sh");
     let [create, grant] = blocks("backends/postgres.md", PERMISSIONS, "sh").try_into().unwrap();
     terminal.run("sh", &(create + &grant)).await.expect_success();
     terminal

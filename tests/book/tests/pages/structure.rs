@@ -22,14 +22,15 @@ pub(crate) async fn every_backends_page_has_the_same_sections() {
     }
 }
 
-pub(crate) async fn only_the_compatibility_page_names_older_releases() {
+pub(crate) async fn only_the_compatibility_pages_name_older_releases_or_link_to_upgrades() {
     let rows = table("reference/compatibility.md", "Releases", "version");
     let releases = Vec::from_iter(rows.iter().map(|row| row[1].as_str()).filter(|commit| *commit != "the main branch"));
     assert!(!releases.is_empty());
-    let others =
-        pages().into_iter().filter(|page| page != "reference/compatibility.md").map(|page| format!("docs/{page}"));
+    let exempt = ["reference/compatibility.md", "reference/upgrading.md"];
+    let others = pages().into_iter().filter(|page| !exempt.contains(&page.as_str())).map(|page| format!("docs/{page}"));
     for page in others.chain(["README.md".into(), "CONTRIBUTING.md".into()]) {
         let text = read(&page);
         assert_eq!(releases.iter().find(|release| text.contains(**release)), None, "{page}");
+        assert!(!text.contains("upgrading.md"), "{page} sends a new user to the steps for old releases");
     }
 }

@@ -20,7 +20,7 @@ fn assert_matches_a_file(pattern: &str) {
 #[test]
 fn every_part_has_a_function_a_description_and_existing_paths() {
     let table = read("tests/parts.txt");
-    let manual = read("docs/internals/testing.md");
+    let readme = read("tests/README.md");
     let mut sets = BTreeSet::new();
     let mut parts = BTreeSet::from(["default", "workspace"]);
     for row in rows(&table) {
@@ -36,7 +36,7 @@ fn every_part_has_a_function_a_description_and_existing_paths() {
         if name.starts_with('@') {
             sets.insert(name);
         } else {
-            assert!(manual.contains(&format!("\n| `{name}` |")), "docs/internals/testing.md lacks {name}");
+            assert!(readme.contains(&format!("\n| `{name}` |")), "tests/README.md lacks {name}");
             parts.insert(name);
         }
     }
