@@ -1,4 +1,5 @@
 //! Rules for all crates of the workspace.
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::Value;
@@ -38,4 +39,24 @@ fn no_crate_of_the_workspace_is_tested_without_its_debug_assertions() {
             assert_ne!(profile["package"][name]["debug-assertions"], false, "{name}");
         }
     }
+}
+
+/// Returns a line with the name, the version and the features of each dependency of these packages.
+fn dependencies(selection: &str) -> BTreeSet<String> {
+    let mut tree = Command::new(env!("CARGO"));
+    tree.args(["tree", "--prefix=none", "--format={p} {f}"]).args(selection.split(' '));
+    let output = tree.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap().lines().map(|line| line.replace(" (*)", "")).collect()
+}
+
+/// One feature of a crate such as `tracing-core` would make `.ci/run` compile most of the first tier twice.
+#[test]
+fn the_second_tier_reuses_the_dependencies_of_the_first() {
+    // These differ in TLS, or only crates that differ in TLS depend on them.
+    const REBUILT: [&str; 7] = ["ahash ", "cc ", "hashbrown ", "lock-", "redis ", "winnow ", "zookeeper-client "];
+    let first = dependencies("-p lock-core -p lock-quick -p lock-simulation");
+    let second = dependencies("--workspace --exclude lock-quick --exclude lock-simulation --all-features");
+    let rebuilt = first.difference(&second).filter(|line| !REBUILT.iter().any(|name| line.starts_with(name)));
+    assert_eq!(Vec::from_iter(rebuilt), Vec::<&String>::new(), "enable the same features in tests/quick/Cargo.toml");
 }
