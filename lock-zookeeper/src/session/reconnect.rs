@@ -8,7 +8,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use lock_core::internal::{Backoff, jitter, lock};
+use lock_core::internal::{Backoff, extension_backoff, jitter, lock};
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::Authenticator;
 use tokio::sync::watch;
@@ -130,7 +130,9 @@ impl Reconnector {
             if let Some(connection) = self.try_reconnect(session, is_first_attempt).await? {
                 return Ok(connection);
             }
-            sleep(jitter(backoff.advance(), fastrand::f32())).await;
+            // An extension's retry waits for this reconnect, so it must not be rarer than those retries.
+            let limit = extension_backoff(self.timeout().ttl());
+            sleep(jitter(backoff.advance().min(limit), fastrand::f32())).await;
             is_first_attempt = false;
         }
     }

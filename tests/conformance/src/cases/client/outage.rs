@@ -3,7 +3,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use lock_core::{ErrorKind, LeaseState, Lock, LockGuard, LossReason};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::Trial;
 use crate::suite::case::cases;
@@ -120,19 +120,29 @@ async fn closing_in_an_outage_takes_no_longer_than_allowed(t: &Trial) {
 /// Field case A4: a failed extension does not lose the lock. The client extends after each third of the TTL, but it
 /// retries a failed extension sooner than that.
 async fn an_outage_shorter_than_the_lease_loses_nothing(t: &Trial) {
+    let ttl = ttl_that_fits_a_reconnect(t).await;
     tokio::join!(
-        survives_outage(t, Network::RepliesLost, 0.4),
-        survives_outage(t, Network::Silent, 0.4),
+        survives_outage(t, ttl, Network::RepliesLost, 0.4),
+        survives_outage(t, ttl, Network::Silent, 0.4),
         // When 30 % of the TTL remains, the extensions at one third and two thirds of the TTL have failed. A client
         // that waited for another third would be too late.
-        survives_outage(t, Network::Refused, 0.3),
+        survives_outage(t, ttl, Network::Refused, 0.3),
     );
 }
 
+/// Returns a TTL of which a tenth is enough to connect. After the outage, a holder has a fifth for its backoff, its
+/// reconnect and its extension, and a distant service can need more than that of the usual TTL.
+async fn ttl_that_fits_a_reconnect(t: &Trial) -> Duration {
+    let start = Instant::now();
+    t.connect(&t.client(), t.double_ttl()).await;
+    let needed = Duration::from_secs((start.elapsed() * 10).as_secs());
+    needed.min(t.wait_limit()).min(t.capabilities().ttl_max).max(t.double_ttl())
+}
+
 /// Holds a lock during and after an outage, which ends when only `fraction` of the TTL remains.
-async fn survives_outage(t: &Trial, network: Network, fraction: f64) {
+async fn survives_outage(t: &Trial, ttl: Duration, network: Network, fraction: f64) {
     let (client, link) = t.client_over_link();
-    let (guard, rival) = guard_and_rival(t, &client, network, t.double_ttl()).await;
+    let (guard, rival) = guard_and_rival(t, &client, network, ttl).await;
     let ttl = guard.ttl();
     let threshold = ttl.mul_f64(fraction);
     link.set(network);
