@@ -158,8 +158,8 @@ impl<S: Store> Arbiter<S> {
         }
         let waited = self.with_attempts(key, |attempts| attempts.wait_for(pause, contender))?;
 
-        // `contender.max_pause` follows from the requested TTL, and an extension may request a much longer TTL than its
-        // lease has now. So the stored TTL of each entry that this write changes also limits the wait.
+        // The stored TTL of each entry that this write changes also limits the wait, since it can be much shorter than
+        // the TTL that its call requests.
         let margin = self.records.store.properties().margin();
         let mut duration = pause.duration().min(contender.max_pause);
         for entry in &stored.holders {

@@ -121,8 +121,8 @@ impl Claim {
         self.purpose == Purpose::HealthCheck
     }
 
-    /// Returns the TTL by which a backend has to limit its delays of this call. It is below the requested TTL if the
-    /// lease also depends on a shorter grant, as in a migration or for a ticket.
+    /// Returns the TTL from which the retries of this call are scheduled, for a backend that may delay it for seconds.
+    /// It is below the requested TTL if the lease also depends on a shorter grant, as in a migration or for a ticket.
     #[doc(hidden)]
     pub fn schedule_ttl(&self) -> Duration {
         self.ttl.min(self.lease_ttl)

@@ -116,7 +116,8 @@ impl Lock {
     ///
     /// The TTL determines how long a crashed holder blocks other clients. A live holder survives an outage of up to
     /// half the TTL. The default is the client's TTL, which is 30 s unless configured: long enough for a brief outage,
-    /// and short enough for prompt recovery from a crash.
+    /// and short enough for prompt recovery from a crash. A service may grant less, which
+    /// [`Lease::ttl`](crate::Lease::ttl) shows.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.options.ttl = Some(ttl);
         self

@@ -49,6 +49,7 @@ impl Bearer {
         // The marker comes first, so that an invalid ticket does not prolong the lock.
         for detached in [self.marker(claim), self.lock(claim)] {
             report_progress();
+            let detached = Claim { lease_ttl: grant.ttl, ..detached };
             ttl = ttl.min(extend(backend, &detached).await.map_err(Error::with_possible_effect)?);
         }
         let place = join_place(Some(grant.token), grant.place.as_ref());

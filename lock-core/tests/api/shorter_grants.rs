@@ -89,8 +89,8 @@ async fn all_extensions_of_a_resumed_lock_follow_the_schedule_of_its_lease() {
     let (service, builder) = Halving::start();
     let lock = builder.build().lock("a").ttl(TTL);
     let ticket = lock.acquire().await.unwrap().detach(TTL * 20).await.unwrap();
-    let _guard = lock.resume(&ticket).await.unwrap();
     service.take_extensions();
+    let _guard = lock.resume(&ticket).await.unwrap();
     sleep(TTL).await;
     let extensions = service.take_extensions();
     assert!(extensions.iter().any(|claim| claim.ttl == TTL * 20));
