@@ -36,7 +36,8 @@ struct Arguments {
     /// overload, otherwise none]
     #[arg(long, value_parser = humantime::parse_duration)]
     round_trip: Option<Duration>,
-    /// Interval at which etcd's history is compacted
+    /// Interval at which etcd's history is compacted. A busy lock gets slower between compactions, whereas etcd's lock
+    /// service reuses its keys
     #[arg(long, default_value = "4s", value_parser = humantime::parse_duration)]
     compaction: Duration,
     /// Number of measured turns of each candidate, after one to warm up
