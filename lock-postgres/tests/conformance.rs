@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use lock_conformance::{Entry, Service, Suite};
 use lock_core::LockName;
-use lock_lab::{Data, Extra, Server, ServerError, pgbouncer, psql};
+use lock_lab::{Data, Extra, Server, ServerError, pgbouncer, psql, skip_heavy_cases};
 use lock_matrix::{Deployment, Kind, Options, Subject};
 use lock_postgres::{PostgresBackend, PostgresConfig};
 use tokio::net::TcpStream;
@@ -36,6 +36,8 @@ fn main() -> ExitCode {
         suites.push(suite(&Extra::POSTGRES.tag("default settings"), &[], Access::Direct));
         suites.push(suite(&Extra::POSTGRES.tag("pgbouncer"), serializable, Access::Pooled));
         suites.push(suite(&Extra::POSTGRES.tag("first procedure"), &[], Access::FirstProcedure));
+    } else {
+        skip_heavy_cases();
     }
     Suite::run_together(suites)
 }

@@ -39,7 +39,6 @@ pub(crate) fn register(tests: &mut Tests) {
         redis::a_command_always_has_time_for_the_tolerated_outage,
         redis::tokens_rise_over_lost_data,
         redis::a_denied_release_names_its_cause,
-        redis::a_failed_conformance_run_names_a_missing_permission,
         redis::each_trouble_has_its_status_and_no_output_has_the_password,
         redis::fencing_tokens_go_on_rising_when_locks_move_to_another_service_and_back,
         redis::the_doctor_says_what_is_wrong_with_a_server_and_what_it_means,
@@ -62,10 +61,11 @@ pub(crate) fn register(tests: &mut Tests) {
     ];
     tests.add(None, local);
     tests.add(Some(REDIS), on_redis);
+    tests.add(Some(REDIS), Extra::MATRIX.tests(tests![redis::a_failed_conformance_run_names_a_missing_permission]));
     tests.add(Some(REDIS), Extra::SLOW.tests(slow));
     tests.add(Some(REDIS), Extra::TOPOLOGIES.tests(on_sentinel));
     tests.add(Some(ETCD), on_etcd);
-    tests.add(Some(ZOOKEEPER), tests![zookeeper::the_doctor_says_what_a_short_session_means]);
+    tests.add(Some(ZOOKEEPER), Extra::MATRIX.tests(tests![zookeeper::the_doctor_says_what_a_short_session_means]));
     tests.add(Some(KUBE_APISERVER), tests![kubernetes::lockctl_works_from_a_kubeconfig]);
     tests.add(
         Some(MARIADB),
@@ -73,7 +73,7 @@ pub(crate) fn register(tests: &mut Tests) {
     );
     tests.add(Some(MINIO), tests![nested::a_nested_run_stays_with_its_s3_endpoint]);
     tests.add(Some(POSTGRES), tests![nested::a_nested_run_keeps_the_tls_settings_of_postgres]);
-    tests.on_each(operator::holders_permits_and_waiters_are_shown).in_ci(Kind::FAST).in_ci(&[S3]);
+    tests.on_each(operator::holders_permits_and_waiters_are_shown).in_ci(Kind::FAST);
     tests.on_each(fairness::a_distant_reader_keeps_its_lock_among_near_ones);
     tests.on_each(fairness::near_readers_do_not_starve_a_distant_writer);
     tests

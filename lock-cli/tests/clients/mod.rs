@@ -24,15 +24,8 @@ const AWS_CLI: Program = Program { name: "aws", package: "awscli" };
 pub(crate) fn register(tests: &mut Tests) {
     let on_s3 = tests![
         lockctl_selects_the_identity_of_the_aws_cli,
-        lockctl_reaches_the_buckets_of_the_aws_cli,
-        aws_profiles::an_unsupported_source_is_named_and_a_supported_one_is_shown,
-        aws_profiles::a_holder_refreshes_the_keys_of_its_profile_and_keeps_its_server,
-        aws_profiles::a_job_that_changes_its_profile_keeps_its_lock,
-        aws_roles::the_role_replaces_a_broken_profile_unless_a_variable_names_it,
         aws_nested::a_session_token_goes_only_to_a_server_that_it_was_paired_with,
         aws_buckets::keys_in_variables_keep_their_server_and_warn_of_their_expiry,
-        aws_buckets::a_direct_connection_keeps_working_beside_a_proxy,
-        aws_buckets::a_denial_through_the_proxy_leads_back_to_a_direct_connection,
     ];
     let with_cli =
         tests![the_aws_cli_passes_the_same_scenarios, aws_buckets::the_manuals_lifecycle_rules_keep_the_others];
@@ -47,9 +40,19 @@ pub(crate) fn register(tests: &mut Tests) {
     ];
     tests.add(None, local);
     tests.add(Some(MINIO), on_s3);
+    let slow_on_s3 = tests![
+        lockctl_reaches_the_buckets_of_the_aws_cli,
+        aws_profiles::an_unsupported_source_is_named_and_a_supported_one_is_shown,
+        aws_profiles::a_holder_refreshes_the_keys_of_its_profile_and_keeps_its_server,
+        aws_profiles::a_job_that_changes_its_profile_keeps_its_lock,
+        aws_roles::the_role_replaces_a_broken_profile_unless_a_variable_names_it,
+        aws_buckets::a_direct_connection_keeps_working_beside_a_proxy,
+        aws_buckets::a_denial_through_the_proxy_leads_back_to_a_direct_connection,
+    ];
+    tests.add(Some(MINIO), Extra::MATRIX.tests(slow_on_s3));
     tests.add(Some(MINIO), Extra::RELEASES.tests(with_releases));
     tests.add(Some(AWS_CLI), Extra::S3.tests(with_cli));
-    tests.add(Some(lock_lab::KUBE_APISERVER), tests![lockctl_connects_where_kubectl_does]);
+    tests.add(Some(lock_lab::KUBE_APISERVER), Extra::MATRIX.tests(tests![lockctl_connects_where_kubectl_does]));
 }
 
 async fn lockctl_selects_the_identity_of_the_aws_cli() {

@@ -69,10 +69,10 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(None, calls![interface::is_kept("98077d3", Current), shared::are_refused_for_a_paused_writer(File)]);
     tests.add(None, tests![backends_report_ceiling_beside_ttl_per]);
 
-    tests.on_each(shared::are_shown_and_force_released).and_cluster().in_ci(IN_98077D3);
-    tests.on_each(shared::give_way_to_a_writer).and_cluster().in_ci(IN_98077D3);
-    tests.on_each_with(shared::exclude_a_writer, Current).and_cluster().in_ci(IN_98077D3);
-    tests.on_each_with(primitives::a_limit_is_raised, Current).and_cluster().in_ci(IN_98077D3);
+    tests.on_each(shared::are_shown_and_force_released).and_cluster().in_ci(&[File, Redis, Etcd]);
+    tests.on_each(shared::give_way_to_a_writer).and_cluster().in_ci(&[File, Redis, Etcd]);
+    tests.on_each_with(shared::exclude_a_writer, Current).and_cluster().in_ci(Kind::FAST);
+    tests.on_each_with(primitives::a_limit_is_raised, Current).and_cluster().in_ci(&[File, Redis]);
     tests.on_each_with(formats::are_read, Current).only(IN_B632B36B).in_ci(IN_98077D3).in_group(Extra::RELEASES);
     tests.on_each_with(formats::are_written, Current).only(IN_B632B36B).in_ci(IN_98077D3).in_group(Extra::RELEASES);
     // On the other backends a watermark is a record, which the fixtures of their crates have.

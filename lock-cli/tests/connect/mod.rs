@@ -24,7 +24,6 @@ pub(crate) fn register(tests: &mut Tests) {
         credentials::a_provider_is_refused_where_it_would_be_ignored,
         timeouts::invalid_timeouts_are_refused,
         tls::invalid_options_are_refused,
-        tls_pairs::no_pair_lowers_verification_on_mysql,
         tls_pairs::no_pair_lowers_verification_on_redis,
         tls_pairs::the_tls_scheme_of_another_client_is_not_read_as_plaintext,
         tls_pairs::no_pair_lowers_verification_on_the_other_backends,
@@ -55,7 +54,13 @@ pub(crate) fn register(tests: &mut Tests) {
         ]),
     );
     tests.add(None, local);
-    tests.add(None, Extra::MATRIX.tests(tests![tls_pairs::no_pair_lowers_verification_in_jdbc_urls]));
+    tests.add(
+        None,
+        Extra::MATRIX.tests(tests![
+            tls_pairs::no_pair_lowers_verification_on_mysql,
+            tls_pairs::no_pair_lowers_verification_in_jdbc_urls
+        ]),
+    );
     tests.add(Some(REDIS), on_redis);
     tests.add(Some(MINIO), tests![dns::a_proxy_may_drop_the_probe_of_an_address]);
     tests.add(Some(ZOOKEEPER), tests![tls::zookeeper_explains_what_its_client_cannot_do]);
@@ -87,7 +92,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_servers(dns::a_bad_address_is_skipped).in_ci(&[Redis, Etcd, S3]);
     tests.on_servers(dns::a_holder_follows_a_change_of_address).in_ci(&[Redis, Etcd]);
     tests.on_servers(dns::a_lost_query_is_repeated).in_ci(&[Redis, Etcd]);
-    tests.on_servers(dns::a_slow_lookup_fits_the_default_timeouts).in_ci(&[Redis, Etcd]);
+    tests.on_servers(dns::a_slow_lookup_fits_the_default_timeouts).in_ci(&[Redis]);
     tests.on_servers(identity::distant_holders_survive_a_switch_to_a_reader);
     tests.on_servers(identity::a_password_file_may_be_deleted_or_emptied).in_ci(&[Redis]);
     tests.on_servers(identity::a_user_without_permission_is_not_adopted).and_cluster().in_ci(&[Redis, Etcd, Postgres]);
@@ -98,7 +103,7 @@ pub(crate) fn register(tests: &mut Tests) {
         .in_ci(&[Redis, Postgres]);
     tests.on_servers(identity::tls_files_that_do_not_work_are_not_adopted).in_ci(&[Redis]);
     tests.on_servers(timeouts::a_dead_connection_is_replaced_despite_long_timeouts).in_ci(&[Redis, Etcd]);
-    tests.on_servers(timeouts::a_long_op_timeout_outlasts_a_stall).in_ci(&[Redis, Etcd]);
+    tests.on_servers(timeouts::a_long_op_timeout_outlasts_a_stall).in_ci(&[Redis]);
     tests.on_servers(timeouts::a_slow_handshake_may_take_the_connect_timeout).in_ci(&[Redis, Etcd]);
     tests.on_servers(timeouts::connect_timeout_limits_connecting).in_ci(&[Redis, Etcd]);
     tests.on_servers(timeouts::defaults_work_over_tls_at_300_ms).in_ci(&[Redis, Etcd]);
@@ -106,19 +111,19 @@ pub(crate) fn register(tests: &mut Tests) {
         .on_servers(tls::a_tls_url_for_a_plain_port_gets_a_hint)
         .except(&[Kind::Kubernetes], "the API server has no plain port")
         .in_ci(&[Redis, Redlock]);
-    tests.on_servers(tls::errors_are_sentences).in_ci(&[Redis, Etcd, ZooKeeper]);
+    tests.on_servers(tls::errors_are_sentences).in_ci(&[Redis, Etcd]);
     tests.on_servers(tls::with_tls_keeps_the_urls_ca).in_ci(&[Redis, Postgres]);
     tests.on_servers(wait::a_job_may_start_before_its_service).in_ci(&[Redis, Etcd]);
     tests.on_servers(wait::a_short_wait_acquires_a_free_lock).in_ci(&[Redis, Etcd]);
     tests
         .on_servers(tls::a_plain_url_for_a_tls_port_gets_a_hint)
         .except(&[Postgres, MySql], "it negotiates TLS on its only port")
-        .in_ci(&[Redis, Etcd]);
+        .in_ci(&[Redis]);
     tests
         .on_servers(dns::a_bad_address_is_skipped_with_tls)
         .except(&[ZooKeeper], "its client crate skips only an address that refuses the connection")
         .in_ci(&[Redis, Redlock, Etcd, Postgres]);
     let reason = "its client crate does not accept our certificate verifier";
-    tests.on_servers(tls::a_self_signed_certificate_is_trusted).except(&[ZooKeeper], reason).in_ci(Kind::FAST);
-    tests.on_servers(tls::the_name_can_be_overridden_or_ignored).except(&[ZooKeeper], reason).in_ci(Kind::FAST);
+    tests.on_servers(tls::a_self_signed_certificate_is_trusted).except(&[ZooKeeper], reason).in_ci(&[Redis, Postgres]);
+    tests.on_servers(tls::the_name_can_be_overridden_or_ignored).except(&[ZooKeeper], reason).in_ci(&[Redis, Etcd]);
 }

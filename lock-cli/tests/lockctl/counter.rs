@@ -5,6 +5,7 @@ use crate::support::Locks;
 use crate::support::counter::{PROCESSES, ROUNDS, count};
 
 #[tokio::test]
+#[ignore = "takes long: scripts/test --full slow"]
 async fn a_counter_comes_out_right() {
     count(&Locks::new(), "30s", |_| false).await.assert_exclusive(PROCESSES * ROUNDS);
 }

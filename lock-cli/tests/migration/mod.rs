@@ -35,7 +35,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(Some(REDIS), Extra::MIGRATION.tests(rollouts));
     tests.add(Some(ETCD), Extra::MIGRATION.tests(many_switches));
     tests.on_each(commands::tokens_and_jobs_move_in_both_directions).in_ci(&[MySql]);
-    tests.on_each(mistakes::busy_clients_permit_20_switches).in_ci(&[Etcd]);
+    tests.on_each(mistakes::busy_clients_permit_20_switches);
     tests.on_each(mistakes::clients_with_swapped_urls_do_not_deadlock).in_ci(&[Etcd]);
     tests.on_each(mistakes::a_forgotten_standby_is_reported).and_cluster().in_ci(&[File, Redis]);
     tests.on_each(mistakes::doctor_compares_a_configuration_with_the_record).and_cluster().in_ci(&[File, Redis]);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use lock_config::Scheme;
 use lock_file::{FileBackend, FileConfig};
 use lock_lab::{REDIS, tests};
-use lock_matrix::Kind::{self, Redis, S3, ZooKeeper};
+use lock_matrix::Kind::{self, Redis, S3};
 use lock_matrix::{Certificate, Deployment, Options, Tests};
 use serde_json::Value;
 
@@ -17,7 +17,7 @@ const PARTITION: &str = "client_outage::a_connection_that_fell_silent_is_replace
 pub(crate) fn register(tests: &mut Tests) {
     tests.add(None, tests![a_service_that_no_relay_can_cover_is_refused]);
     tests.add(Some(REDIS), tests![a_backend_that_bypasses_the_relay_is_refused, a_run_without_the_flag_mentions_it]);
-    tests.on_servers(tls_verifies_the_name_of_the_server).in_ci(&[Redis, ZooKeeper, S3]);
+    tests.on_servers(tls_verifies_the_name_of_the_server).in_ci(&[Redis]);
     tests.on_servers(the_whole_suite_passes);
     tests.on_each(a_run_says_if_it_has_not_checked_a_store).in_ci(&[Redis, S3]);
     tests.on_each(the_whole_suite_passes_over_tls).only(&[Redis]);

@@ -9,7 +9,7 @@ mod requirements;
 
 use std::time::Duration;
 
-use lock_lab::{ETCD, MARIADB, POSTGRES, REDIS, Server, ZOOKEEPER, redis, tests};
+use lock_lab::{ETCD, Extra, MARIADB, POSTGRES, REDIS, Server, ZOOKEEPER, redis, tests};
 use lock_matrix::Kind::{self, Etcd, File, MySql, Redis, ZooKeeper};
 use lock_matrix::{Tests, calls, until};
 
@@ -50,19 +50,16 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(Some(MARIADB), tests![requirements::mysql_that_defers_its_flush_is_refused]);
     tests.add(Some(ETCD), on_etcd);
     tests.add(Some(ETCD), calls![requirements::a_single_server_gets_a_warning(Etcd)]);
-    tests.add(Some(ZOOKEEPER), calls![requirements::a_single_server_gets_a_warning(ZooKeeper)]);
-    tests
-        .on_each_with(namespaces::one_configuration_runs_every_primitive, None)
-        .in_ci(Kind::FAST)
-        .in_ci(&[ZooKeeper, MySql]);
+    tests.add(Some(ZOOKEEPER), Extra::MATRIX.tests(calls![requirements::a_single_server_gets_a_warning(ZooKeeper)]));
+    tests.on_each_with(namespaces::one_configuration_runs_every_primitive, None).in_ci(Kind::FAST).in_ci(&[MySql]);
     let distance = Some(Duration::from_millis(70));
     tests.on_each_with(namespaces::one_configuration_runs_every_primitive, distance).on_servers();
-    tests.on_each(namespaces::a_long_listing_stays_in_its_namespace).in_ci(&[Etcd]);
+    tests.on_each(namespaces::a_long_listing_stays_in_its_namespace);
     tests.on_each(namespaces::commands_name_their_namespace_and_the_others).in_ci(&[Redis, Etcd]);
     tests.on_each(namespaces::the_suite_passes_in_a_namespace);
-    tests.on_each_with(other_executor::the_async_api_needs_no_tokio_runtime, None).in_ci(&[File, Redis, Etcd]);
+    tests.on_each_with(other_executor::the_async_api_needs_no_tokio_runtime, None).in_ci(&[Redis]);
     tests.on_each_with(other_executor::the_async_api_needs_no_tokio_runtime, distance).on_servers();
-    tests.on_each(output::times_count_from_the_grant_and_from_the_start_of_the_wait).in_ci(&[Etcd, ZooKeeper, MySql]);
+    tests.on_each(output::times_count_from_the_grant_and_from_the_start_of_the_wait).in_ci(&[Etcd, MySql]);
     tests.on_each(output::what_the_backend_cannot_do_is_reported).in_ci(&[File, Redis, Etcd, MySql]);
 }
 

@@ -13,7 +13,7 @@ use lock_matrix::{GenericTest, Tests};
 pub(crate) const WITHOUT_TICKETS: &[Kind] = &[File, ZooKeeper];
 
 pub(crate) fn register(tests: &mut Tests) {
-    for (round_trip, in_ci) in [(Duration::ZERO, &[Redis, Etcd][..]), (Duration::from_millis(70), &[])] {
+    for (round_trip, in_ci) in [(Duration::ZERO, &[Redis][..]), (Duration::from_millis(70), &[])] {
         let select = |test: &mut GenericTest| {
             // A cluster would redirect its clients past the relays.
             if round_trip.is_zero() {

@@ -25,7 +25,6 @@ fn main() -> ExitCode {
         scripts::a_delayed_request_does_not_recreate_a_released_grant,
         scripts::a_ttl_above_the_maximum_is_rejected,
         shared::the_scripts_match_the_rules_for_readers,
-        shared::a_reader_survives_a_rolling_restart_while_others_come_and_go,
         shared::a_force_released_reader_is_not_restored,
         shared::a_distant_reader_is_granted_while_others_come_and_go,
         shared::a_writer_that_cannot_reach_one_server_is_not_starved,
@@ -49,7 +48,6 @@ fn main() -> ExitCode {
         access::a_replica_or_a_dead_server_is_a_warning_and_both_are_refused,
         access::rslock_excludes_and_is_excluded,
         access::a_client_with_a_wrong_clock_acquires_and_does_not_block_others,
-        restores::a_holder_with_waiters_survives_a_rolling_restart_of_3_and_5,
         restores::a_grant_that_expired_on_one_server_is_restored,
         restores::the_release_of_a_waiter_in_doubt_does_not_block_a_restore,
         restores::whatever_064b90e_may_have_ended_is_not_restored,
@@ -76,6 +74,8 @@ fn main() -> ExitCode {
         watermarks::a_watermark_needs_a_majority_and_its_deletion_all_servers,
     ];
     let slow = Extra::SLOW.tests(tests![
+        shared::a_reader_survives_a_rolling_restart_while_others_come_and_go,
+        restores::a_holder_with_waiters_survives_a_rolling_restart_of_3_and_5,
         crowd::waiters_without_the_queue_do_not_keep_colliding,
         crowd::waiters_on_new_servers_do_not_keep_colliding,
     ]);

@@ -96,6 +96,7 @@ fn the_whole_run_omits_the_parts_that_others_cover() {
 }
 
 #[test]
+#[ignore = "takes long: scripts/test --full slow"]
 fn strict_runs_the_whole_suite_and_nothing_else_on_each_backend() {
     let Run { status, stdout, calls } = Checkout::new().run("scripts/test --full strict");
     assert_eq!(status, Some(0), "{stdout}");
