@@ -71,7 +71,8 @@ pub(crate) async fn intercept(
     rule: impl Fn(&mut Request) -> Option<String> + Send + 'static,
 ) -> (KubernetesBackend, Log) {
     let without_prefix = move |request: &mut Request| {
-        let (method, rest) = request.head.split_once("/prefix").unwrap();
+        // A request without the prefix is from the client of a finished test, whose server had the same port.
+        let Some((method, rest)) = request.head.split_once("/prefix") else { return Some(String::new()) };
         request.head = format!("{method}{rest}");
         rule(request)
     };
