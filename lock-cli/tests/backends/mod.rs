@@ -18,7 +18,7 @@ mod zookeeper;
 
 use lock_config::Schemes;
 use lock_lab::{ETCD, Extra, KUBE_APISERVER, MARIADB, MINIO, POSTGRES, REDIS, ZOOKEEPER, tests};
-use lock_matrix::Kind::{self, Etcd, MySql, Postgres, Redis, Redlock, S3, ZooKeeper};
+use lock_matrix::Kind::{self, Etcd, MySql, Postgres, Redis, Redlock, ZooKeeper};
 use lock_matrix::Tests;
 
 /// Returns the schemes of this program when it acts as lockctl.

@@ -6,7 +6,7 @@ mod steps;
 use std::time::Duration;
 
 use lock_lab::{REDIS, tests};
-use lock_matrix::Kind::{self, Etcd, File, Postgres, Redis, ZooKeeper};
+use lock_matrix::Kind::{self, File, Postgres, Redis, ZooKeeper};
 use lock_matrix::{GenericTest, Tests};
 
 /// The backends that do not declare `can_detach`.
