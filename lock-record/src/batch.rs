@@ -144,12 +144,13 @@ impl<S: Store> Batcher<S> {
         self.enqueue(&claim.name, vec![call]);
         let aborted = || Err(Error::new(ErrorKind::Unavailable, "the request was aborted"));
         // An extension's last retry can have less than `MAX_DELAY` left. So it waits only briefly for the running
-        // batch, and then starts its own.
+        // batch, and then starts its own. The slower an attempt is, the less of the lease can go to that wait.
         //
         // Other calls must not do that. On a store that is merely slow, the concurrent batches would conflict, and each
         // conflict would start more batches.
         if claim.is_last_retry {
-            match timeout(max_last_pause(claim.schedule_ttl()), receiver.recv()).await {
+            let pause = max_last_pause(claim.schedule_ttl()).saturating_sub(self.driver.client().attempt_time);
+            match timeout(pause, receiver.recv()).await {
                 Ok(outcome) => return outcome.unwrap_or_else(aborted),
                 Err(_) => self.start_if_queued(claim),
             }

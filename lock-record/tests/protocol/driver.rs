@@ -113,7 +113,8 @@ async fn a_last_retry_waits_only_briefly_for_another_readers_dead_connection() {
     holder.is_last_retry = true;
     let start = Instant::now();
     assert_eq!(backend.extend(&holder).await.unwrap(), Extension::extended(SECOND));
-    assert!((SECOND / 16..SECOND / 8).contains(&start.elapsed()), "{:?}", start.elapsed());
+    // The wait and the attempt together take about a sixteenth of the TTL.
+    assert!((SECOND / 17..SECOND / 15).contains(&start.elapsed()), "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

@@ -67,6 +67,7 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed::new(Near, 6_832_326_700_928_846_067),     // a slot stays free behind waiters with one permit
     Seed::new(Record, 3116),                        // an extension waits for a dead connection
     Seed::new(Record, 71_066),                      // a store ignores a shorter lease
+    Seed::new(Handlers, 6_442_744_918_466_623_224), // a last retry leaves no time for its attempt
     Seed::new(Far, 1762),                           // an overtaken response prolongs the lease
     Seed::new(Crowd, 2275),                         // other readers make a reader lose its lease
     Seed::new(Crowd, 142),                          // writers overtake a writer
