@@ -146,26 +146,6 @@ fn is_interrupted_takeover(ledger: &Ledger, number: usize, error: &Error) -> boo
         && ledger.claims.iter().any(|claim| claim.operation == Some(number) && claim.force_released_at.is_some())
 }
 
-/// Checks that only a limited number of later operations have overtaken operation `number`. This applies only to a
-/// writer (an exclusive acquire) in the `Crowd` family.
-pub(crate) fn check_fairness(world: &World, number: usize) {
-    let scenario = &world.scenario;
-    let ledger = world.ledger();
-    let OperationRecord { plan, client, started_at, .. } = &ledger.operations[number];
-    if scenario.family != Family::Crowd || plan.kind != Kind::Exclusive || plan.is_starved() {
-        return;
-    }
-    let Some(claim) = ledger.claims.iter().find(|claim| claim.operation == Some(number)) else { return };
-    // Overtaking counts only from `queued_by`. Before that, the writer needs time to notice that it is being overtaken,
-    // to have a few writes conflict, and to ask the other clients to pause their writes.
-    let queued_by = claim.first_request_at + POLL_INTERVAL.min(plan.ttl / 3) + scenario.call_time() * 3;
-    let overtaken =
-        ledger.claims.iter().filter(|claim| claim.lease.is_some() && claim.first_request_at > queued_by).count();
-    let is_fair = overtaken <= 4 * scenario.hosts * scenario.tasks_per_host
-        || world.has_host_faults_since(ledger.clients[*client].host, *started_at);
-    check!(world, plan.name(), is_fair, "op {number} was overtaken {overtaken} times");
-}
-
 /// Returns whether the wait of `operation` is ending during an outage that its client must have noticed.
 fn is_in_outage(world: &World, ledger: &Ledger, operation: &OperationRecord) -> bool {
     let scenario = &world.scenario;

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use crate::ledger::OperationRecord;
 use crate::plan::Plan;
 use crate::world::World;
-use crate::{liveness, safety};
+use crate::{fairness, liveness, safety};
 
 pub(crate) struct Operation {
     pub(crate) world: Arc<World>,
@@ -89,7 +89,7 @@ impl Operation {
         let is_waiting = self.world.ledger().operations[self.number].wait_ended_at.is_none();
         if is_waiting && self.plan.kind.acquires() {
             liveness::check_wait(&self.world, self.number, has_lease);
-            liveness::check_fairness(&self.world, self.number);
+            fairness::check_fairness(&self.world, self.number);
             self.world.ledger().operations[self.number].wait_ended_at = Some(self.world.now());
         }
     }

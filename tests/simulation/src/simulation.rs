@@ -8,7 +8,7 @@
 //! | `host`, `host_faults`, `migration` | the hosts, and what happens to them |
 //! | `workload`, `api_calls`, `spawned`, `jobs`, `orders`, `pipelines`, `operation` | everything above the client |
 //! | `observed_backend`, `services` | everything below the client |
-//! | `safety`, `liveness`, `takeover_time`, `period_checks`, `orderly_checks`, `leaks` | the checks |
+//! | `safety`, `liveness`, `fairness`, `takeover_time`, `period_checks`, `orderly_checks`, `leaks` | the checks |
 //! | `world`, `ledger`, `load`, `trace` | the shared state of a run, its ground truth, and its events |
 //!
 //! A run is repeatable only if lock-core handles events in a repeatable order. For that reason, lock-core uses only
@@ -17,6 +17,7 @@
 #![cfg(test)]
 
 mod api_calls;
+mod fairness;
 mod families;
 mod faults;
 mod host;
