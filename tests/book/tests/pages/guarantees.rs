@@ -81,8 +81,9 @@ pub(crate) async fn each_backends_page_states_its_declared_assumption() {
         assert_states(&format!("backends/{page}.md"), assumption);
     }
     let delayed = Schemes::builtin().builder("redis://host").unwrap().takeover_delay(Duration::from_secs(30)).unwrap();
-    let (added, _backends_own) = delayed.capabilities().assumption.split_once("; or").unwrap();
-    assert_states("reference/takeover-delay.md", added);
+    for alternative in delayed.capabilities().assumption.split("; or ") {
+        assert_states("reference/takeover-delay.md", alternative);
+    }
 }
 
 fn assert_states(page: &str, assumption: &str) {
