@@ -17,11 +17,11 @@ use crate::key::Key;
 use crate::lanes::{Lane, Lanes};
 use crate::last_write::LastWrites;
 use crate::latency::Latency;
-use crate::new_names::{Correction, NewNames};
+use crate::new_names::{self, Correction, NewNames};
 use crate::record::Record;
 use crate::retries::Retries;
 use crate::rules::Transaction;
-use crate::store::{Snapshot, Store};
+use crate::store::{Snapshot, Store, Stored};
 use crate::store_access::StoreAccess;
 use crate::time::ServerTime;
 
@@ -64,8 +64,8 @@ pub(crate) enum Obstacle {
     /// The record has changed since the attempt's read. The change can be the attempt's own write, if a proxy has
     /// resent that write.
     Conflict,
-    /// The attempt skipped its read, and the record has changed since this client's last write. `nonce` is the nonce
-    /// that the attempt wrote. If the record now has it, the write took effect and was then resent.
+    /// The attempt skipped its read, and the record was not in the assumed state, or a creation got no response.
+    /// `nonce` is the nonce that the attempt wrote. If the record now has it, the write took effect.
     ConflictWithoutRead { nonce: String },
 }
 
@@ -218,8 +218,7 @@ impl<S: Store> Driver<S> {
             if let Some(delay) = self.arbiter.before_write(key, &snapshot, &mut record, contender).await {
                 return Ok(Attempted::Retry(Retry { delay, obstacle: Obstacle::Pause, unconfirmed: Some(result) }));
             }
-            let write = self.records.write(key, &snapshot, &mut record);
-            let Some(stored) = self.measure(Latency::add_write, write).await? else {
+            let Some(stored) = self.write(key, &snapshot, &mut record).await? else {
                 if snapshot.window.is_some() {
                     lock(&self.new_names).record_wrong_guess();
                 }
@@ -236,6 +235,20 @@ impl<S: Store> Driver<S> {
         }
         self.arbiter.on_success(key);
         Ok(Attempted::Done(result, correction))
+    }
+
+    /// Replaces the state in `snapshot` with `record`. Returns `None` if the call has to start again with a read.
+    async fn write(
+        &self,
+        key: &Key,
+        snapshot: &Snapshot<S::Version>,
+        record: &mut Record,
+    ) -> Result<Option<Stored<S::Version>>> {
+        let write = self.measure(Latency::add_write, self.records.write(key, snapshot, record));
+        match snapshot.window {
+            Some(window) => timeout(new_names::response_timeout(window), write).await.unwrap_or(Ok(None)),
+            None => write.await,
+        }
     }
 
     /// Returns the state that the record probably has, if the attempt may replace it without a read.

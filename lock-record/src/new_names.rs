@@ -19,6 +19,18 @@ const JITTER: Duration = Duration::from_millis(10);
 /// The window may take at most this fraction of a TTL.
 const WINDOWS_PER_TTL: u32 = 20;
 
+/// How long after its window the response to a write is overdue.
+const RESPONSE_DELAY: Duration = Duration::from_secs(1);
+
+/// Returns how long a write with this window waits for its response, before the call starts again with a read.
+///
+/// A store resends a read if its connection is dead, but never a write, so skipping the read could otherwise cost the
+/// whole request timeout. Giving up is safe: the write can only create the record, so either the next attempt finds its
+/// grant, or the write conflicts with the record that the next attempt finds or creates.
+pub(crate) fn response_timeout(window: Duration) -> Duration {
+    window + RESPONSE_DELAY
+}
+
 #[derive(Default)]
 pub(crate) struct NewNames {
     /// The last read of a name that was new to the client, if that name had no record.

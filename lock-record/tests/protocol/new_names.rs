@@ -1,9 +1,10 @@
 //! Stores that create a record together with its holder, as MySQL does.
 use std::time::Duration;
 
-use lock_core::{Attempt, Backend, Claim, Grant};
+use lock_conformance::Network;
+use lock_core::{Attempt, Backend, Claim, Grant, Release};
 use lock_record::{RecordBackend, TokenSource};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::store::{LATENCY, MemoryStore, SECOND, Server};
 
@@ -43,6 +44,32 @@ async fn after_a_wrong_guess_a_client_reads_again() {
     acquire(&backend, "a", TTL).await;
     assert!(matches!(acquire(&backend, "taken", TTL).await, (None, 2)));
     assert!(matches!(acquire(&backend, "also taken", TTL).await, (None, 1)));
+}
+
+/// The first write hangs on a dead connection, or takes effect without a response.
+#[tokio::test(start_paused = true)]
+async fn a_write_without_a_read_does_not_wait_for_the_request_timeout() {
+    for fault in [Network::Forgotten, Network::Slow(TTL)] {
+        let server = server();
+        let (backend, set_network) = server.link();
+        acquire(&backend, "a", TTL).await;
+        set_network(fault);
+        let claim = Claim::new("b".parse().unwrap(), TTL);
+        let (attempt, ()) = tokio::join!(timeout(SECOND * 2, backend.try_acquire(&claim)), async {
+            sleep(SECOND / 2).await;
+            // A forgotten connection's request is delivered only after the release below.
+            if fault != Network::Forgotten {
+                set_network(Network::Healthy);
+            }
+        });
+        assert!(matches!(attempt, Ok(Ok(Attempt::Granted(_)))), "{fault:?}: {attempt:?}");
+        assert!(matches!(acquire(&server.backend(), "b", TTL).await, (None, _)), "{fault:?}");
+
+        assert_eq!(backend.release(&claim).await.unwrap(), Release::Released);
+        set_network(Network::Healthy);
+        sleep(SECOND).await;
+        assert!(matches!(acquire(&server.backend(), "b", TTL).await, (Some(_), _)), "{fault:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
