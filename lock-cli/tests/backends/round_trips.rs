@@ -2,8 +2,8 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
-use futures_util::poll;
 use lock_config::Schemes;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Extension, Holder, LockClient, LockName, Release, Result, Watching,
@@ -90,7 +90,7 @@ pub(crate) async fn the_next_task_acquires_before_the_release_has_a_response(kin
     let observed = warm_client(&service.url_via("", |server| server)).await.lock("a");
     let first = lock.acquire().await.unwrap();
     let mut second = Box::pin(lock.acquire());
-    assert!(poll!(&mut second).is_pending());
+    assert!(second.as_mut().now_or_never().is_none());
     // The client's thread starts calls in order, so the second task is waiting once this call returns.
     lock.inspect().await.unwrap();
     set(&service, Direction::ToClient, Flow::Hold);

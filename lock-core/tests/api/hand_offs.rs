@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::poll;
+use futures_util::FutureExt;
 use lock_core::{
     Attempt, Backend, Capabilities, Claim, Clock, Error, ErrorKind, Extension, Holder, Lock, LockClient,
     LockClientBuilder, LockName, MemoryBackend, Release, Result, async_trait,
@@ -77,7 +77,7 @@ async fn hand_offs(lock: &Lock, count: usize) -> Vec<u128> {
     let mut holder = lock.acquire().await.unwrap();
     for _ in 0..count {
         let mut waiter = Box::pin(lock.acquire());
-        assert!(poll!(&mut waiter).is_pending());
+        assert!(waiter.as_mut().now_or_never().is_none());
         sleep(ROUND_TRIP).await;
         let token = holder.token();
         let released_at = Instant::now();
@@ -114,7 +114,7 @@ async fn a_waiter_that_is_cancelled_during_a_hand_off_passes_the_lock_on() {
     let holder = lock.acquire().await.unwrap();
     let mut cancelled = Box::pin(lock.acquire());
     let mut next = Box::pin(lock.acquire());
-    assert!(poll!(&mut cancelled).is_pending() && poll!(&mut next).is_pending());
+    assert!(cancelled.as_mut().now_or_never().is_none() && next.as_mut().now_or_never().is_none());
     drop(holder);
     sleep(ROUND_TRIP / 2).await;
     drop(cancelled);
