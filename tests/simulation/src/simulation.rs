@@ -71,8 +71,8 @@ const KEPT_SEEDS: &[Seed] = &[
     Seed::new(Handlers, 6_442_744_918_466_623_224), // a last retry leaves no time for its attempt
     Seed::new(Far, 1762),                           // an overtaken response prolongs the lease
     Seed::new(Crowd, 2275),                         // other readers make a reader lose its lease
-    Seed::new(Crowd, 142),                          // writers overtake a writer
-    Seed::new(Crowd, 1477),                         // a crashed waiter keeps its turn
+    Seed::new(Crowd, 311),                          // writers overtake a writer
+    Seed::new(Crowd, 1704),                         // a crashed waiter keeps its turn
     Seed::new(Takeover, 41_201),                    // an interrupted takeover reports a timeout as an outage
     Seed::new(Takeover, 5_424_495_186_470_902_996), // close overlooks a grant on the other service
 ];
