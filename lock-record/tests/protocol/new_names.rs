@@ -48,7 +48,7 @@ async fn after_a_wrong_guess_a_client_reads_again() {
 
 /// The first write hangs on a dead connection, or takes effect without a response.
 #[tokio::test(start_paused = true)]
-async fn a_write_without_a_read_does_not_wait_for_the_request_timeout() {
+async fn a_creation_without_a_read_does_not_wait_for_the_request_timeout() {
     for fault in [Network::Forgotten, Network::Slow(TTL)] {
         let server = server();
         let (backend, set_network) = server.link();
