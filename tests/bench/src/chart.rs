@@ -1,7 +1,7 @@
 //! Draws fencelock's throughput relative to that of its peers, the other lock clients that it is compared with. Each
 //! load gets one panel of bars.
 use lock_matrix::Kind;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use crate::comparison::Comparison;
 use crate::peers::Peer;
@@ -43,7 +43,7 @@ pub(crate) fn draw(series: &[Series]) -> String {
     let height = top(rows.len()) + 4;
     let svg = html! {
         svg xmlns="http://www.w3.org/2000/svg" viewBox={ "0 0 " (width) " " (height) } width=(width) {
-            style { (PreEscaped(STYLE)) }
+            style { (Html::from_already_escaped_const(STYLE)) }
             text.title x="8" y="18" { "Throughput relative to a peer: the median of the runs, and their range" }
             text.muted x="8" y="34" { "The dashed line is the peer. A grey bar has a peer that stores no lease." }
             @for (row, bar) in rows.iter().enumerate() {
@@ -58,7 +58,7 @@ pub(crate) fn draw(series: &[Series]) -> String {
     svg.into_string() + "\n"
 }
 
-fn panel(series: &Series) -> Markup {
+fn panel(series: &Series) -> Html {
     html! {
         text.title y=(HEADER_HEIGHT - 14) { (series.title) }
         @for (row, Bar { peer, comparison, .. }) in series.bars.iter().enumerate() {

@@ -1,12 +1,12 @@
 //! What random schedules have found, with a timeline of each violation.
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::explore::Exploration;
 use crate::report::Report;
 use crate::timeline;
 
 impl Report {
-    pub(super) fn exploration_sections(&self) -> Markup {
+    pub(super) fn exploration_sections(&self) -> Html {
         html! {
             @if !self.explorations.is_empty() {
                 h2 #explored { "Random schedules" }
@@ -21,7 +21,7 @@ impl Report {
     }
 }
 
-fn section(exploration: &Exploration) -> Markup {
+fn section(exploration: &Exploration) -> Html {
     let Exploration { seed, seconds, faults, grants, healthy_losses, .. } = exploration;
     html! {
         h3 { (exploration.title()) }

@@ -1,12 +1,12 @@
 //! The table of outcomes, with a row for each deployment and a column for each scenario.
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::outcome::{NOTATION, Outcome};
 use crate::report::{Cell, Report};
 use crate::scenarios::title;
 
 impl Report {
-    pub(super) fn matrix(&self) -> Markup {
+    pub(super) fn matrix(&self) -> Html {
         let scenarios = self.scenarios();
         let deployments = self.deployments();
         html! {
@@ -40,7 +40,7 @@ impl Report {
         }
     }
 
-    fn matrix_cell(&self, scenario: &str, deployment: &str) -> Markup {
+    fn matrix_cell(&self, scenario: &str, deployment: &str) -> Html {
         let Some(cell) = self.cell(scenario, deployment) else { return html! { td {} } };
         let class = cell.outcome().map_or("", css_class);
         html! { td class=(class) title=(cell.describe()) { (self.link(scenario, deployment, &cell.mark())) } }
@@ -49,7 +49,7 @@ impl Report {
 
 impl Cell {
     /// Returns the description of the outcome, colored by its severity.
-    pub(super) fn badge(&self) -> Markup {
+    pub(super) fn badge(&self) -> Html {
         html! { span class={ "badge " (self.outcome().map_or("", css_class)) } { (self.describe()) } }
     }
 }

@@ -1,5 +1,5 @@
 //! Renders a report as a self-contained HTML page, and its summary as SVG.
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::report::{Cell, Report};
 use crate::scenarios::title;
@@ -20,7 +20,7 @@ const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 
 impl Report {
     /// Returns the summary as SVG if `name` is `summary`, and otherwise the timeline of the cell with this
     /// [name](Cell::name).
-    pub(crate) fn picture(&self, name: &str) -> Option<Markup> {
+    pub(crate) fn picture(&self, name: &str) -> Option<Html> {
         if name == "summary" {
             return self.summary_svg();
         }
@@ -29,7 +29,7 @@ impl Report {
     }
 
     /// Returns the whole page, which is written for readers who are new to distributed locks.
-    pub(crate) fn page(&self) -> Markup {
+    pub(crate) fn page(&self) -> Html {
         html! {
             (DOCTYPE)
             html lang="en" {
@@ -40,7 +40,7 @@ impl Report {
                     meta name="color-scheme" content="light dark";
                     link rel="icon" href="data:,";
                     title { "Fault-injection results" }
-                    style { (PreEscaped(timeline::STYLE)) (PreEscaped(include_str!("page.css"))) }
+                    style { (timeline::STYLE) (Html::from_already_escaped_const(include_str!("page.css"))) }
                 }
                 body {
                     main {
@@ -64,13 +64,13 @@ impl Report {
                         (self.debate())
                         (self.method())
                     }
-                    script { (PreEscaped(include_str!("page.js"))) }
+                    script { (Html::from_already_escaped_const(include_str!("page.js"))) }
                 }
             }
         }
     }
 
-    fn method(&self) -> Markup {
+    fn method(&self) -> Html {
         html! {
             h2 #method { "Method" }
             @if !self.cells.is_empty() {
@@ -94,7 +94,7 @@ impl Report {
     }
 
     /// Returns a link to a cell's timeline, or plain text if the cell has none.
-    fn link(&self, scenario: &str, deployment: &str, text: &str) -> Markup {
+    fn link(&self, scenario: &str, deployment: &str, text: &str) -> Html {
         match self.cell(scenario, deployment) {
             Some(cell) if !cell.example.is_empty() => html! { a href={ "#" (cell.name()) } { (text) } },
             _ => html! { (text) },

@@ -1,5 +1,5 @@
 //! The section that compares the published arguments about Redlock with the results.
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::outcome::Outcome;
 use crate::report::Report;
@@ -64,7 +64,7 @@ const POINTS: [Point; 4] = [
 
 impl Report {
     /// Returns the section, which is empty if the run did not include `redlock-classic`.
-    pub(super) fn debate(&self) -> Markup {
+    pub(super) fn debate(&self) -> Html {
         let mut points = Vec::new();
         for point in &POINTS {
             if let Some(outcome) = self.outcome_of(point) {

@@ -1,5 +1,5 @@
 //! A section for each scenario, with the timeline of one trial for each deployment.
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::deployments::deployment;
 use crate::outcome::Outcome;
@@ -8,7 +8,7 @@ use crate::scenarios::{Scenario, scenario};
 use crate::timeline;
 
 impl Report {
-    pub(super) fn scenario_sections(&self) -> Markup {
+    pub(super) fn scenario_sections(&self) -> Html {
         let scenarios = self.scenarios();
         html! {
             h2 #stories { "Scenarios" }
@@ -24,7 +24,7 @@ impl Report {
         }
     }
 
-    fn scenario_section(&self, scenario: &Scenario) -> Markup {
+    fn scenario_section(&self, scenario: &Scenario) -> Html {
         let cells: Vec<_> = self.cells.iter().filter(|cell| cell.scenario == scenario.id).collect();
         let opened = most_instructive(&cells);
         html! {
@@ -65,7 +65,7 @@ fn most_instructive(cells: &[&Cell]) -> Option<String> {
 }
 
 /// Returns the legend of the timelines.
-fn legend() -> Markup {
+fn legend() -> Html {
     let line = |class: &str| html! { line class=(class) x1="0" x2="26" y1="8" y2="8" {} };
     let signs = [
         (line("has worker-1"), "holding the lock"),

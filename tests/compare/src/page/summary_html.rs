@@ -1,5 +1,5 @@
 //! The summary, as tables of the page.
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::deployments::deployment;
 use crate::grades::{Assessment, FAULT_GROUPS, Grade};
@@ -7,7 +7,7 @@ use crate::report::Report;
 use crate::summary_rows::{Row, STAR, STAR_MEANING};
 
 impl Report {
-    pub(super) fn summary_tables(&self) -> Markup {
+    pub(super) fn summary_tables(&self) -> Html {
         let rows = self.summary();
         if rows.is_empty() {
             return html! { @if !self.cells.is_empty() { p { "This run is incomplete, so it has no summary." } } };
@@ -33,7 +33,7 @@ impl Report {
     }
 }
 
-fn table(rows: &[Row<'_>], cost_headings: &[&str]) -> Markup {
+fn table(rows: &[Row<'_>], cost_headings: &[&str]) -> Html {
     html! {
         @if !rows.is_empty() {
             table.grid.summary {
@@ -61,7 +61,7 @@ fn table(rows: &[Row<'_>], cost_headings: &[&str]) -> Markup {
     }
 }
 
-fn cell(Assessment { grade, timeline, reason }: &Assessment) -> Markup {
+fn cell(Assessment { grade, timeline, reason }: &Assessment) -> Html {
     let meaning = match reason {
         Some(reason) => format!("{}: {reason}", grade.meaning()),
         None => grade.meaning().to_owned(),

@@ -1,6 +1,6 @@
 //! Draws the featured rows of the summary as `docs/images/summary.svg`, which the README shows. The picture answers
 //! only which setup survives which fault, and how long the wait after a crash is.
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use crate::grades::{FaultGroup, Grade, OVERVIEW_FAULTS};
 use crate::report::Report;
@@ -29,7 +29,7 @@ const PAUSED_HOLDER: &str = "No setup stops a holder that is paused for longer t
 
 impl Report {
     /// Returns the picture as SVG, if the run has a summary.
-    pub(super) fn summary_svg(&self) -> Option<Markup> {
+    pub(super) fn summary_svg(&self) -> Option<Html> {
         let rows = Vec::from_iter(self.summary().into_iter().filter(|row| row.is_featured));
         if rows.is_empty() {
             return None;
@@ -63,7 +63,7 @@ impl Report {
         Some(html! {
             svg.picture.overview xmlns="http://www.w3.org/2000/svg" viewBox={ "0 0 " (WIDTH) " " (height) }
                 width=(WIDTH) height=(height) role="img" aria-label="Summary of the fault-injection results" {
-                style { (PreEscaped(STYLE)) (PreEscaped(include_str!("summary_svg.css"))) }
+                style { (STYLE) (Html::from_already_escaped_const(include_str!("summary_svg.css"))) }
                 rect.ground width=(WIDTH) height=(height) {}
                 @for part in parts { (part) }
             }
@@ -71,7 +71,7 @@ impl Report {
     }
 
     /// Draws a row, except for its settings.
-    fn draw_row(&self, row: &Row<'_>, top: usize, height: usize) -> Markup {
+    fn draw_row(&self, row: &Row<'_>, top: usize, height: usize) -> Html {
         let middle = top + height / 2;
         html! {
             @if row.is_recommended {
@@ -89,7 +89,7 @@ impl Report {
     }
 
     /// Draws what `faults` did to `deployment`, centered at `x` and `y`.
-    fn tile(&self, deployment: &str, faults: FaultGroup, x: usize, y: usize) -> Markup {
+    fn tile(&self, deployment: &str, faults: FaultGroup, x: usize, y: usize) -> Html {
         let grade = self.assess(deployment, faults).grade;
         let (class, text) = match grade {
             Grade::Survived => ("good", grade.meaning()),
@@ -108,12 +108,12 @@ impl Report {
     }
 }
 
-fn separator(y: usize) -> Markup {
+fn separator(y: usize) -> Html {
     html! { line.lane x1=(MARGIN) x2=(WIDTH - MARGIN) y1=(y) y2=(y) {} }
 }
 
 /// Draws the column headings, one word per line, with the last word of each in the third line.
-fn headings() -> Markup {
+fn headings() -> Html {
     let heading = |text: &str, x: usize, class: &str| {
         html! {
             @for (index, word) in text.rsplit(' ').enumerate() {

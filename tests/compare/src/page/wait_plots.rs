@@ -1,5 +1,5 @@
 //! Dot plots of the time until the next grant, with one dot per trial.
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::outcome::{Outcome, median};
 use crate::report::{Cell, Report};
@@ -16,7 +16,7 @@ const RIGHT: f64 = 306.0;
 const ROW: f64 = 18.0;
 
 impl Report {
-    pub(super) fn wait_plots(&self) -> Markup {
+    pub(super) fn wait_plots(&self) -> Html {
         let plots: Vec<_> = SCENARIOS_WITH_WAIT.iter().filter_map(|scenario| self.plot(scenario)).collect();
         html! {
             @if !plots.is_empty() {
@@ -27,7 +27,7 @@ impl Report {
         }
     }
 
-    fn plot(&self, scenario: &str) -> Option<Markup> {
+    fn plot(&self, scenario: &str) -> Option<Html> {
         // Leave out the cells with two concurrent holders, because the second holder did not wait.
         let had_to_wait = |cell: &&Cell| cell.outcome().is_some_and(|outcome| outcome < Outcome::TwoHolders);
         let cells: Vec<_> = self.cells.iter().filter(|cell| cell.scenario == scenario).filter(had_to_wait).collect();

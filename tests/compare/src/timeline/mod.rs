@@ -21,6 +21,7 @@ use std::collections::BTreeSet;
 
 use lock_conformance::{Became, History, Hold};
 use lock_core::{BootTime, FencingToken};
+use maud::Html;
 
 use crate::trial_log::{Effect, Fault, Line, history, worker_of};
 use crate::{Rule, Verdict};
@@ -29,7 +30,7 @@ pub(crate) use layout::round_to_tenth;
 pub(crate) use svg::{draw, draw_standalone};
 
 /// The style sheet that a page with timelines needs.
-pub(crate) const STYLE: &str = include_str!("timeline.css");
+pub(crate) const STYLE: Html = Html::from_already_escaped_const(include_str!("timeline.css"));
 
 /// The largest token that a timeline shows unchanged. Larger tokens are derived from a clock, and are too long to
 /// compare by eye.

@@ -1,7 +1,7 @@
 //! Renders a timeline as SVG.
 use lock_conformance::{Hold, What};
 use lock_core::BootTime;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use super::bars::{self, Bar, BarKind, Lane};
 use super::layout::{HEADER_HEIGHT, LINE_HEIGHT, Layout, Row, WIDTH};
@@ -11,16 +11,16 @@ use crate::span::Span;
 use crate::trial_log::{Access, Line};
 
 /// Draws a trial for a page that includes the [`STYLE`]. The result is empty if the log has no events.
-pub(crate) fn draw(title: &str, lines: &[Line]) -> Markup {
+pub(crate) fn draw(title: &str, lines: &[Line]) -> Html {
     svg(title, lines, &html!())
 }
 
 /// Draws a trial as a standalone SVG file.
-pub(crate) fn draw_standalone(title: &str, lines: &[Line]) -> Markup {
-    svg(title, lines, &html! { style { (PreEscaped(STYLE)) } })
+pub(crate) fn draw_standalone(title: &str, lines: &[Line]) -> Html {
+    svg(title, lines, &html! { style { (STYLE) } })
 }
 
-fn svg(title: &str, lines: &[Line], style: &Markup) -> Markup {
+fn svg(title: &str, lines: &[Line], style: &Html) -> Html {
     let trace = Trace::of(lines);
     let moments = moments::collect(&trace);
     if moments.is_empty() {
@@ -77,7 +77,7 @@ impl Lane {
 }
 
 /// Draws the heading and the vertical line of each column.
-fn draw_columns(layout: &Layout) -> Markup {
+fn draw_columns(layout: &Layout) -> Html {
     let mut headings = Vec::from_iter(layout.lanes.iter().map(|lane| lane.heading()));
     headings.extend(layout.resources.iter().map(|resource| resource.heading.to_owned()));
     let baseline = HEADER_HEIGHT - 8.0;
@@ -102,7 +102,7 @@ fn overlaps(holds: &[Hold]) -> Vec<Span> {
     overlaps
 }
 
-fn draw_bar(layout: &Layout, bar: &Bar) -> Markup {
+fn draw_bar(layout: &Layout, bar: &Bar) -> Html {
     let class = match bar.kind {
         BarKind::Waiting => "waits".to_owned(),
         BarKind::HeldBy(worker) => format!("has {}", layout.colour(Lane::Worker(worker))),
@@ -116,7 +116,7 @@ fn draw_bar(layout: &Layout, bar: &Bar) -> Markup {
 }
 
 /// Draws the text of a row, and its accesses to the resource.
-fn draw_row(layout: &Layout, row: &Row) -> Markup {
+fn draw_row(layout: &Layout, row: &Row) -> Html {
     let x = layout.lane_x(row.moment.lane);
     let text_x = layout.text_x();
     html! {
@@ -136,7 +136,7 @@ fn draw_row(layout: &Layout, row: &Row) -> Markup {
     }
 }
 
-fn draw_access(x: f64, y: f64, checked: CheckedAccess, colour: &str) -> Markup {
+fn draw_access(x: f64, y: f64, checked: CheckedAccess, colour: &str) -> Html {
     let (class, shown) = match checked.access {
         Access::Read(value) => ("read", value.to_string()),
         Access::Written(value) => ("written", value.to_string()),
