@@ -12,7 +12,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::spawn_blocking;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -106,9 +105,6 @@ impl TlsLoader {
     ) -> Result<Option<TlsClient>> {
         let Some(tls) = tls.cloned() else { return Ok(None) };
         let name = server_name(tls.server_name().unwrap_or(host))?;
-        // aws-lc needs about 100 ms of CPU time to produce its first random byte. Request a byte in a detached task
-        // now, so that this work overlaps with the DNS lookup.
-        drop(spawn_blocking(|| provider().secure_random.fill(&mut [0])));
         let snapshot = self.files().map(Result::<&_>::cloned);
         let read = read_files(move || {
             let Certificates { ca, identity } = snapshot.unwrap_or_else(|| Certificates::read(&tls))?;
