@@ -100,7 +100,7 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
     let Formats { only_read, written } = formats(kind, version);
     for lock in locks_in(kind, &[only_read, written].concat()) {
         let deployment = Deployment::start(kind).await;
-        let locks = Locks::at(deployment.url() + &lock.url_suffix).by(version.binary());
+        let locks = Locks::at(deployment.url() + &lock.url_suffix).by_version(version);
         let (name, exclusive) = lock.target();
         let token = match kind {
             // A resource version that the server has passed.
@@ -144,7 +144,7 @@ pub(crate) async fn are_read(kind: Kind, version: Version) {
 pub(crate) async fn are_written(kind: Kind, version: Version) {
     for lock in locks_in(kind, formats(kind, version).written).into_iter().filter(|lock| !lock.free) {
         let deployment = Deployment::start(kind).await;
-        let locks = Locks::at(deployment.url() + &lock.url_suffix).by(version.binary());
+        let locks = Locks::at(deployment.url() + &lock.url_suffix).by_version(version);
         let (name, exclusive) = lock.target();
         let job = Job::start_with(&locks, name, &[if lock.shared { "-s" } else { exclusive }]).await;
         let _waiter = if lock.has_waiter {

@@ -40,7 +40,7 @@ pub(crate) async fn the_marker_is_written_and_read(version: Version) {
     let fixture: Fixture = toml::from_str(&read_fixture(Kind::Redis, "lock-delay")).unwrap();
     for Marker { url_suffix, key, value } in fixture.marker {
         let deployment = Deployment::start(Kind::Redis).await;
-        let locks = Locks::at(deployment.url() + &url_suffix).by(version.binary());
+        let locks = Locks::at(deployment.url() + &url_suffix).by_version(version);
         let run = async || done(&mut locks.run("a", &["-n"], "echo ran")).await;
         let mut server = redis(deployment.addresses()[0]);
         let info: InfoDict = redis::cmd("INFO").query(&mut server).unwrap();
@@ -73,7 +73,7 @@ pub(crate) async fn the_marker_is_written_and_read(version: Version) {
 pub(crate) async fn the_list_is_written_and_read(version: Version) {
     let List { delays, key, value } = toml::from_str(&read_fixture(Kind::Redis, "delay-values")).unwrap();
     let deployment = Deployment::start(Kind::Redis).await;
-    let with_delay = |delay| Locks::at(format!("{}?lock_delay={delay}", deployment.url())).by(version.binary());
+    let with_delay = |delay| Locks::at(format!("{}?lock_delay={delay}", deployment.url())).by_version(version);
     for delay in &delays {
         assert_failed(&done(&mut with_delay(delay).run("a", &["-n"], "true")).await, 69, "delay");
     }

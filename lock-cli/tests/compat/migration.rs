@@ -44,7 +44,7 @@ struct Client {
 
 impl Client {
     fn new(version: Version, config: &Value) -> Self {
-        let locks = Locks::new().by(version.binary());
+        let locks = Locks::new().by_version(version);
         let path = locks.path("config.json");
         fs::write(&path, config.to_string()).unwrap();
         Self { locks, config: format!("--config={}", path.display()) }
@@ -108,7 +108,7 @@ pub(crate) async fn records_are_written(version: Version) {
     let client = Client::migrating(version, &services, fixture.token_offset);
     let _job = client.hold().await;
     for service in &services {
-        assert_eq!(Locks::at(service.url()).by(version.binary()).inspect("a").await["label"], fixture.label);
+        assert_eq!(Locks::at(service.url()).by_version(version).inspect("a").await["label"], fixture.label);
     }
     for phase in fixture.phase {
         let config = client.json(&Vec::from_iter(phase.command.iter().map(String::as_str))).await;

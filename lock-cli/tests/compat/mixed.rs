@@ -11,7 +11,7 @@ use crate::support::{Locks, assert_refused, done, finished};
 
 pub(super) async fn start(kind: Kind, release: Version) -> (Deployment, Locks, Locks) {
     let deployment = Deployment::start(kind).await;
-    let old = Locks::at(deployment.url()).by(release.binary());
+    let old = Locks::at(deployment.url()).by_version(release);
     let new = Locks::at(deployment.url());
     (deployment, old, new)
 }
@@ -37,7 +37,7 @@ pub(crate) async fn share_a_namespace(kind: Kind, release: Version) {
 /// The release connects to the primary, and the current version through the sentinels.
 pub(crate) async fn hand_over_with_sentinel(kind: Kind, release: Version) {
     let group = SentinelGroup::start(Duration::from_secs(600), |setup, _| setup).await.unwrap();
-    let old = Locks::at(format!("{}://{}", kind.scheme(), group.servers()[0].address())).by(release.binary());
+    let old = Locks::at(format!("{}://{}", kind.scheme(), group.servers()[0].address())).by_version(release);
     hand_over_between(&old, &Locks::at(format!("{}?replicas=1", group.url()))).await;
 }
 

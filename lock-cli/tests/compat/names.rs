@@ -33,7 +33,7 @@ struct StoredJob {
 /// A job stores exactly the names and marks of the fixture, and waits if it finds the open mark.
 pub(crate) async fn are_written_and_read(kind: Kind, version: Version) {
     let deployment = Deployment::start(kind).await;
-    let locks = Locks::at(deployment.url()).by(version.binary());
+    let locks = Locks::at(deployment.url()).by_version(version);
     let plain: LockConfig = serde_json::from_value(json!(deployment.url())).unwrap();
     let backend = plain.builder().unwrap().into_backend();
     let fixture: Fixture = toml::from_str(include_str!("fixtures/names.toml")).unwrap();

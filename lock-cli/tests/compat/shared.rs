@@ -15,7 +15,7 @@ async fn start_readers(locks: &Locks) -> [Job; 2] {
 /// A writer of `version` and the current readers exclude each other in both orders, and wake each other.
 pub(crate) async fn exclude_a_writer(kind: Kind, version: Version) {
     let deployment = Deployment::start(kind).await;
-    let old = Locks::at(deployment.url()).by(version.binary());
+    let old = Locks::at(deployment.url()).by_version(version);
     let new = Locks::at(deployment.url());
     let writer = Job::start(&old, "a").await;
     let first_token = writer.token;
@@ -43,7 +43,7 @@ pub(crate) async fn exclude_a_writer(kind: Kind, version: Version) {
 /// Under contention, no reader overlaps with a writer of `release`.
 pub(crate) async fn contend(kind: Kind, release: Version) {
     let deployment = Deployment::start(kind).await;
-    let old = Locks::at(deployment.url()).by(release.binary());
+    let old = Locks::at(deployment.url()).by_version(release);
     let new = Locks::at(deployment.url());
     let read = "touch read.$$ && sleep 0.02 && test ! -e busy && rm read.$$";
     let write = "mkdir busy && sleep 0.02 && test -z \"$(find . -name 'read.*')\" && rmdir busy";
@@ -59,7 +59,7 @@ pub(crate) async fn contend(kind: Kind, release: Version) {
 /// A release's force-release ends the first reader on etcd and ZooKeeper, and all of them elsewhere.
 pub(crate) async fn are_force_released_by(kind: Kind, release: Version) {
     let deployment = Deployment::start(kind).await;
-    let old = Locks::at(deployment.url()).by(release.binary());
+    let old = Locks::at(deployment.url()).by_version(release);
     for (index, reader) in start_readers(&Locks::at(deployment.url())).await.into_iter().enumerate() {
         if index == 0 || matches!(kind, Kind::Etcd | Kind::ZooKeeper) {
             assert_refused(&old, &["-n"]).await;
@@ -73,7 +73,7 @@ pub(crate) async fn are_force_released_by(kind: Kind, release: Version) {
 /// On the file backend, a release waits for the deadline of a reader that has died, and the current version does not.
 pub(crate) async fn a_dead_reader_blocks(kind: Kind, release: Version) {
     let deployment = Deployment::start(kind).await;
-    let old = Locks::at(deployment.url()).by(release.binary());
+    let old = Locks::at(deployment.url()).by_version(release);
     let new = Locks::at(deployment.url());
     let kill_reader = async |ttl: &str| {
         let (reader, _) = new.holder("a", &["-s", "--ttl", ttl]).await;

@@ -21,7 +21,7 @@ pub(super) async fn stored_watermarks(deployment: &Deployment) -> Entries {
 pub(crate) async fn are_stored_apart_from_locks(kind: Kind, version: Version) {
     let deployment = Deployment::start(kind).await;
     let new = Locks::at(deployment.url());
-    let other = Locks::at(deployment.url()).by(version.binary());
+    let other = Locks::at(deployment.url()).by_version(version);
     let fixture = read_fixture(kind, "watermark");
     let name = toml::from_str::<Fixture>(&fixture).unwrap().name;
 

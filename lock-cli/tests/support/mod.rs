@@ -10,6 +10,7 @@ pub(crate) mod shell;
 pub(crate) mod version;
 
 use std::fs;
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::Once;
@@ -22,6 +23,8 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::signal::unix::SignalKind;
+
+use self::version::Version;
 
 /// The limit for each wait in a test. Working code stays below it, even on a busy machine.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -57,6 +60,7 @@ pub(crate) struct Locks {
     directory: TempDir,
     url: String,
     program: PathBuf,
+    is_release: bool,
 }
 
 /// Makes a test program act as lockctl.
@@ -73,13 +77,19 @@ impl Locks {
     /// Returns the locks of the service at this URL.
     pub(crate) fn at(url: impl Into<String>) -> Self {
         let program = env!("CARGO_BIN_EXE_lockctl").into();
-        Self { directory: TempDir::new().unwrap(), url: url.into(), program }
+        Self { directory: TempDir::new().unwrap(), url: url.into(), program, is_release: false }
     }
 
-    /// Uses `program` in place of lockctl, for example a release, or a build with other schemes.
+    /// Uses `program` in place of lockctl, for example a build with other schemes.
     pub(crate) fn by(mut self, program: PathBuf) -> Self {
         self.program = program;
         self
+    }
+
+    /// Uses the lockctl of `version`.
+    pub(crate) fn by_version(mut self, version: Version) -> Self {
+        self.is_release = matches!(version, Version::Released(_));
+        self.by(version.binary())
     }
 
     pub(crate) fn url(&self) -> &str {
@@ -95,6 +105,10 @@ impl Locks {
     pub(crate) fn lockctl(&self, args: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
         command.args(args).env("LOCK_URL", self.url()).env(BE_LOCKCTL, "yes");
+        if self.is_release {
+            // With the default mode, 0.1.1 and 0.1.2 seed TLS's random generator on a thread that can abort their exit.
+            command.env("PGSSLMODE", "disable");
+        }
         with_piped_output(command)
     }
 
@@ -188,6 +202,8 @@ pub(crate) async fn assert_refused(locks: &Locks, options: &[&str]) -> Done {
 pub(crate) struct Done {
     /// None when a signal ended it.
     pub(crate) status: Option<i32>,
+    /// That signal, for the message of a failed assertion.
+    signal: Option<i32>,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
@@ -201,7 +217,7 @@ pub(crate) async fn done(command: &mut Command) -> Done {
 pub(crate) async fn finished(child: Child) -> Done {
     let output = within(TEST_TIMEOUT, child.wait_with_output()).await.unwrap();
     let [stdout, stderr] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
-    Done { status: output.status.code(), stdout, stderr }
+    Done { status: output.status.code(), signal: output.status.signal(), stdout, stderr }
 }
 
 /// Makes sure that no program of these tests inherits an ignored signal, as SIGINT is in the background of a script.
