@@ -1,5 +1,5 @@
-//! aws-lc aborts the process if a thread draws its first random byte while another thread exits the process. So only a
-//! handshake, which its caller awaits, may use the generator.
+//! aws-lc aborts the process if a thread draws its first random byte while another thread exits the process. So no
+//! detached task may seed the generator ahead of a handshake.
 #![cfg(test)]
 
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,7 +20,7 @@ impl SecureRandom for CountingRandom {
 }
 
 #[test]
-fn only_a_handshake_uses_the_random_generator() {
+fn loading_a_configuration_draws_no_random_byte() {
     static RANDOM: CountingRandom = CountingRandom(AtomicUsize::new(0));
     CryptoProvider { secure_random: &RANDOM, ..aws_lc_rs::default_provider() }.install_default().unwrap();
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();

@@ -20,7 +20,7 @@ struct Shell {
 
 impl Shell {
     async fn start(version: Version) -> Self {
-        let locks = Locks::new().by_version(version);
+        let locks = Locks::new().by(version.binary());
         let directory = TempDir::new().unwrap();
         symlink(version.binary(), directory.path().join("lockctl")).unwrap();
         for (name, text) in [("c.toml", "[locks]\nurl = 'URL'"), ("c.yaml", "url: URL"), ("c.json", r#"{"url":"URL"}"#)]

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::store::{Entries, load, read_fixture};
 use super::watermarks::stored_watermarks;
 use crate::support::job::Job;
-use crate::support::version::Version;
+use crate::support::version::{Version, without_tls};
 use crate::support::{Locks, assert_refused, done};
 
 /// The unit of the offset in a record.
@@ -51,7 +51,9 @@ impl Client {
     }
 
     fn migrating(version: Version, [old, new]: &[Deployment; 2], token_offset: u64) -> Self {
-        Self::new(version, &json!({ "url": old.url(), "migrate_to": new.url(), "token_offset": token_offset }))
+        // A release may get the configuration that the current version prints.
+        let [old, new] = [old, new].map(|service| without_tls(service.url()));
+        Self::new(version, &json!({ "url": old, "migrate_to": new, "token_offset": token_offset }))
     }
 
     async fn json(&self, args: &[&str]) -> Value {
@@ -123,7 +125,7 @@ pub(crate) async fn records_are_written(version: Version) {
 pub(crate) async fn is_shared_with(kind: Kind, release: Version) {
     for (first, second) in [(release, Version::Current), (Version::Current, release)] {
         let services = start([kind, if matches!(kind, Kind::Postgres) { Kind::Redis } else { Kind::Postgres }]).await;
-        let before = Client::new(first, &json!({ "url": services[0].url() }));
+        let before = Client::new(first, &json!({ "url": without_tls(services[0].url()) }));
         let [operator, worker] = [first, second].map(|version| Client::migrating(version, &services, 0));
         assert!(before.runs_periodic_job().await);
 

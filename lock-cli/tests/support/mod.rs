@@ -24,7 +24,7 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::signal::unix::SignalKind;
 
-use self::version::Version;
+use self::version::{Version, without_tls};
 
 /// The limit for each wait in a test. Working code stays below it, even on a busy machine.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -60,7 +60,6 @@ pub(crate) struct Locks {
     directory: TempDir,
     url: String,
     program: PathBuf,
-    is_release: bool,
 }
 
 /// Makes a test program act as lockctl.
@@ -77,7 +76,7 @@ impl Locks {
     /// Returns the locks of the service at this URL.
     pub(crate) fn at(url: impl Into<String>) -> Self {
         let program = env!("CARGO_BIN_EXE_lockctl").into();
-        Self { directory: TempDir::new().unwrap(), url: url.into(), program, is_release: false }
+        Self { directory: TempDir::new().unwrap(), url: url.into(), program }
     }
 
     /// Uses `program` in place of lockctl, for example a build with other schemes.
@@ -88,7 +87,9 @@ impl Locks {
 
     /// Uses the lockctl of `version`.
     pub(crate) fn by_version(mut self, version: Version) -> Self {
-        self.is_release = matches!(version, Version::Released(_));
+        if let Version::Released(_) = version {
+            self.url = without_tls(self.url);
+        }
         self.by(version.binary())
     }
 
@@ -105,10 +106,6 @@ impl Locks {
     pub(crate) fn lockctl(&self, args: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
         command.args(args).env("LOCK_URL", self.url()).env(BE_LOCKCTL, "yes");
-        if self.is_release {
-            // With the default mode, 0.1.1 and 0.1.2 seed TLS's random generator on a thread that can abort their exit.
-            command.env("PGSSLMODE", "disable");
-        }
         with_piped_output(command)
     }
 

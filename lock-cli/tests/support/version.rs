@@ -19,3 +19,9 @@ impl Version {
         String::from_utf8(built.stdout).unwrap().trim_end().into()
     }
 }
+
+/// Returns the URL for a release. With PostgreSQL's default `sslmode`, 0.1.1 and 0.1.2 seed TLS's random generator on a
+/// thread that can abort their exit.
+pub(crate) fn without_tls(url: String) -> String {
+    if url.starts_with("postgres://") { url + "?sslmode=disable" } else { url }
+}
