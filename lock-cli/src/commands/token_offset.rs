@@ -18,16 +18,16 @@ const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(10);
 const TOKEN_OFFSET_EXAMPLE: &str = "\
 Example:
   lockctl token-offset --url redis://old --to etcd://new
-The offset has a margin of 10^12 tokens. If the old service is Redis, Redlock or
-PostgreSQL, whose tokens are microseconds, it is valid for only about 11 days.";
+The offset has a margin of 10^12 tokens. If the old service's tokens are
+microseconds, as on Redis, Redlock, PostgreSQL, MySQL, S3 and some GKE clusters,
+it is valid for only about 11 days.";
 
 /// Compute the token_offset for a migration with downtime
 ///
 /// Set the printed number as token_offset in the configuration of the new service. Its fencing tokens are then greater
 /// than every token that the old service has issued, with a margin of 10^12 tokens for those that it issues during the
-/// migration. Redis and Redlock tokens are timestamps in microseconds, so if the old service is one of these, the
-/// offset is valid for only about 11 days. Finish the migration within that time, or compute a new offset before you
-/// switch.
+/// migration. If the old service's tokens are timestamps in microseconds, the offset is valid for only about 11 days.
+/// Finish the migration within that time, or compute a new offset before you switch.
 ///
 /// There is no mutual exclusion between the two services: stop every client of the old service before you start the
 /// first client of the new one. To keep the clients running, use `lockctl migrate` instead.
