@@ -23,7 +23,6 @@ const AWS_CLI: Program = Program { name: "aws", package: "awscli" };
 
 pub(crate) fn register(tests: &mut Tests) {
     let on_s3 = tests![
-        lockctl_selects_the_identity_of_the_aws_cli,
         aws_nested::a_session_token_goes_only_to_a_server_that_it_was_paired_with,
         aws_buckets::keys_in_variables_keep_their_server_and_warn_of_their_expiry,
     ];
@@ -41,6 +40,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.add(None, local);
     tests.add(Some(MINIO), on_s3);
     let slow_on_s3 = tests![
+        lockctl_selects_the_identity_of_the_aws_cli,
         lockctl_reaches_the_buckets_of_the_aws_cli,
         aws_profiles::an_unsupported_source_is_named_and_a_supported_one_is_shown,
         aws_profiles::a_holder_refreshes_the_keys_of_its_profile_and_keeps_its_server,

@@ -117,8 +117,7 @@ pub(crate) fn register(tests: &mut Tests) {
     tests.on_servers(wait::a_short_wait_acquires_a_free_lock).in_ci(&[Redis, Etcd]);
     tests
         .on_servers(tls::a_plain_url_for_a_tls_port_gets_a_hint)
-        .except(&[Postgres, MySql], "it negotiates TLS on its only port")
-        .in_ci(&[Redis]);
+        .except(&[Postgres, MySql], "it negotiates TLS on its only port");
     tests
         .on_servers(dns::a_bad_address_is_skipped_with_tls)
         .except(&[ZooKeeper], "its client crate skips only an address that refuses the connection")

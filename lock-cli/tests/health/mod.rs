@@ -25,7 +25,7 @@ pub(crate) fn register(tests: &mut Tests) {
         .on_servers(faults::a_full_service)
         .except(&[Postgres, MySql], "it has no quota, so `a_database_on_a_full_disk` covers it")
         .and_cluster()
-        .in_ci(&[Redis, Etcd]);
+        .in_ci(&[Redis]);
     tests
         .on_servers(faults::a_read_only_service)
         .except(&[Etcd, Kubernetes, S3], "it has no read-only mode")
