@@ -76,12 +76,18 @@ pub(crate) async fn a_handover_runs_as_many_commands_with_256_waiters_as_with_8(
         soon(redis.backend().watch(&claim("a"), Watching::Turn)).await;
         let first = holder(redis.backend()).await;
         let mut holder = Waiter::queued(redis.backend()).await;
+        // With this waiter, the queue remembers the holder. So only two waiters watch the lock.
+        let mut waiters = queue_of(&redis, 1).await;
         first.release().await;
         assert_eq!(holder.request().await, None);
-        let mut waiters = queue_of(&redis, 1).await;
-        waiters.extend(join_all((1..waiting).map(|_| Waiter::queued(redis.backend()))).await);
-        // This renews the entries.
-        join_all(waiters.iter_mut().map(Waiter::request)).await;
+        // This cancels the alarm.
+        waiters[0].request().await.unwrap();
+        // They join one by one. Concurrently they can slow each other down until no subscription is in time.
+        waiters.extend(queue_of(&redis, waiting - 1).await);
+        // This renews the entries. The first two come first, since others would take the place of an expired one.
+        let (front, rest) = waiters.split_at_mut(2);
+        join_all(front.iter_mut().map(Waiter::request)).await;
+        join_all(rest.iter_mut().map(Waiter::request)).await;
         assert_eq!(length(&redis).await, waiting);
 
         let () = redis.command("CONFIG RESETSTAT").await;
