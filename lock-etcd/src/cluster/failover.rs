@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use lock_core::{Error, ErrorKind, Result};
 use lock_net::is_connection_refused;
 
+use super::hedging::CutShort;
 use crate::error::is_unusable_member;
 
 /// The failed attempts of one request. Members are identified by their index.
@@ -47,10 +48,14 @@ impl Failures {
 
     /// Whether to report `error` instead of the previous transient error.
     ///
-    /// The latest error wins, with one exception. A lasting error, such as a refused connection, replaces a
-    /// [short-lived error](Error::is_short_lived) only once no member is left to try.
+    /// The latest error wins, unless the previous one is [short-lived](Error::is_short_lived). An attempt that the
+    /// deadline has cut short does not replace that, since it says nothing about the cause. A lasting error, such as a
+    /// refused connection, replaces it only once no member is left to try.
     fn replaces_transient(&self, error: &Error) -> bool {
         let previous_is_short_lived = self.transient.as_ref().is_some_and(Error::is_short_lived);
+        if previous_is_short_lived && error.has_marker::<CutShort>() {
+            return false;
+        }
         if previous_is_short_lived && !error.is_short_lived() {
             return self.all_unusable() || self.all_refused();
         }
@@ -98,5 +103,45 @@ fn combine(transient: Option<Error>, permanent: Option<Error>) -> Error {
     match (transient, permanent) {
         (Some(transient), Some(permanent)) => transient.in_context(format_args!("{permanent}; also")),
         (transient, permanent) => transient.or(permanent).expect("a member has failed"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::time::Duration;
+
+    use lock_core::Timeouts;
+    use lock_core::internal::SharedAttempt;
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::cluster::hedging::{Hedging, Latency, Target};
+    use crate::cluster::member::Timed;
+
+    /// Returns a request's error if its first attempt is rejected, and its second gets no response in the `time_left`.
+    async fn error_after_rejection(time_left: Duration) -> Error {
+        let mut failures = Failures::new(1);
+        failures.record(0, false, Error::new(ErrorKind::Unavailable, "no leader").without_effect()).unwrap();
+
+        let latency = Latency::default();
+        let mut hedging = Hedging::new(Duration::from_millis(10), &latency, Timeouts::default());
+        let target = Target { index: 0, connection: SharedAttempt::default().join_or_start(|_| true, |_| pending()) };
+        hedging.start(&target, pending::<Result<Timed<()>>>());
+        let (_, result) = hedging.next(target, Duration::ZERO, Instant::now() + time_left).await;
+        failures.record(0, false, result.unwrap_err()).unwrap();
+        failures.into_error()
+    }
+
+    #[tokio::test]
+    async fn an_attempt_that_the_deadline_cuts_short_does_not_hide_the_cause() {
+        let error = error_after_rejection(Duration::from_millis(1)).await;
+        assert_eq!(error.to_string(), "no leader");
+        assert!(!error.had_no_effect(), "the second attempt may still take effect");
+    }
+
+    #[tokio::test]
+    async fn an_attempt_without_a_response_for_the_hedge_delay_is_the_latest_error() {
+        assert_eq!(error_after_rejection(Duration::from_secs(3600)).await.to_string(), "no response");
     }
 }

@@ -26,6 +26,9 @@ pub(crate) fn hedge_delay(ttl: Duration) -> Duration {
     HEDGE_DELAY.min(resend_limit(ttl))
 }
 
+/// Marks the error of an attempt that was still pending at the request's deadline, however briefly.
+pub(super) struct CutShort;
+
 /// The member that an attempt is sent to, and the connection that it uses.
 #[derive(Clone)]
 pub(super) struct Target {
@@ -73,7 +76,8 @@ impl<'a, T, F: Future<Output = Result<Timed<T>>>> Hedging<'a, F> {
             self.latency.record(self.delay);
             self.delay = self.next_delays.advance();
             self.unresponsive.push(latest.connection.clone());
-            return (latest, Err(Error::new(ErrorKind::Unavailable, "no response")));
+            let error = Error::new(ErrorKind::Unavailable, "no response");
+            return (latest, Err(error.with_marker_if::<CutShort>(Instant::now() >= end)));
         };
         let (target, result) = next.expect("an attempt is pending");
         if let Ok(response) = &result {
