@@ -29,10 +29,7 @@ pub(crate) fn identifier(name: &str) -> String {
 }
 
 fn literal(value: impl AsRef<[u8]>) -> String {
-    // `hex::encode` is slower, since it appends each digit as a `char`.
-    let mut digits = vec![0; value.as_ref().len() * 2];
-    hex::encode_to_slice(value, &mut digits).expect("the length fits");
-    format!("X'{}'", str::from_utf8(&digits).expect("they are ASCII"))
+    format!("X'{}'", hex::encode(value))
 }
 
 fn literals(values: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
