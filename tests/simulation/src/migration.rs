@@ -8,6 +8,8 @@ use tokio::time::sleep;
 use crate::host::{Config, Hosts};
 use crate::random::{pick, skewed, up_to};
 use crate::scenario::{NEW_SERVICE, OLD_SERVICE};
+use crate::seed::Family;
+use crate::world::World;
 
 /// Follows the steps of `docs/guide/migration.md`, and may switch back and forth.
 pub(crate) async fn migrate(hosts: Rc<Hosts>) {
@@ -15,12 +17,18 @@ pub(crate) async fn migrate(hosts: Rc<Hosts>) {
     let rng = &mut world.fork_rng();
     let deploy = async |config: Config, rng: &mut Rng| {
         hosts.config.set(config);
+        let old_clients = world.ledger().clients.len();
         for host in 0..world.scenario.hosts {
             sleep(skewed(rng, world.scenario.ttl)).await;
             hosts.restart(host, up_to(rng, world.scenario.op_timeout)).await;
         }
         // A client that is draining still holds locks with its old configuration.
         while world.ledger().clients.iter().any(|client| client.is_draining) {
+            sleep(world.scenario.ttl).await;
+        }
+        // `lockctl migrate switch` also refuses while a closed client is still releasing. The other families skip that
+        // check, since it is not needed for safety: the switch copies an open takeover mark, which costs one delay.
+        while world.scenario.family == Family::Orderly && has_stored_claims(world, old_clients) {
             sleep(world.scenario.ttl).await;
         }
     };
@@ -49,4 +57,11 @@ pub(crate) async fn migrate(hosts: Rc<Hosts>) {
     if rng.bool() {
         deploy(config, rng).await;
     }
+}
+
+/// Returns whether a service still stores a claim of one of the first `clients`.
+fn has_stored_claims(world: &World, clients: usize) -> bool {
+    let ledger = world.ledger();
+    let mut stored = ledger.claims.iter().filter(|record| record.client < clients).flat_map(|record| &record.stored);
+    stored.any(|stored| stored.exists(world.now()))
 }
