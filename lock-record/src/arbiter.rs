@@ -178,16 +178,15 @@ impl<S: Store> Arbiter<S> {
         None
     }
 
-    /// Returns the backoff after a conflict, and requests a pause if the client is starving. `served` is the ID of the
-    /// last pause in the lock's record.
-    pub(crate) fn on_conflict(&self, key: &Key, served: Option<u32>, contender: Contender) -> Duration {
+    /// Returns the backoff after a failure to replace `snapshot`, and requests a pause if the client is starving.
+    pub(crate) fn on_conflict(&self, key: &Key, snapshot: &Snapshot<S::Version>, contender: Contender) -> Duration {
         let attempt_time = contender.attempt_time();
         self.with_attempts(key, |attempts| {
             attempts.conflicts += 1;
             let elapsed = attempts.first_conflict.get_or_insert_with(Instant::now).elapsed();
             let is_due = attempts.conflicts >= CONFLICTS_PER_REQUEST && elapsed >= contender.max_pause / 4;
             if is_due && key.kind == Kind::Lock {
-                attempts.request = Some(self.request_pause(key, served, contender));
+                attempts.request = Some(self.request_pause(key, snapshot, contender));
                 attempts.conflicts = 0;
             }
 
@@ -201,10 +200,11 @@ impl<S: Store> Arbiter<S> {
     }
 
     /// Writes a request for a pause in the background. Errors are ignored, since further conflicts repeat the request.
-    fn request_pause(&self, key: &Key, served: Option<u32>, contender: Contender) -> AbortOnDropHandle<()> {
+    fn request_pause(&self, key: &Key, snapshot: &Snapshot<S::Version>, contender: Contender) -> AbortOnDropHandle<()> {
         let millis = contender.needed_pause().as_millis() as u64;
         let pause = Pause { id: fastrand::u32(..), client: contender.client.id, millis };
-        let request = write_request(Arc::clone(&self.records), request_key(key), pause, served);
+        let served = snapshot.valid_record().and_then(|record| record.traffic.served);
+        let request = write_request(Arc::clone(&self.records), request_key(key), pause, served, snapshot.now);
         AbortOnDropHandle::new(tokio::spawn(async { _ = timeout(MAX_AGE, request).await }))
     }
 
@@ -269,13 +269,17 @@ async fn read_request<S: Store>(records: &StoreAccess<S>, key: &Key) -> Option<P
 }
 
 /// Stores a request for `pause`, unless a recent request for a pause that is at least as long has not been served yet.
+/// `served` is the ID of the last pause in the lock's record, which was read at `read_at`.
 async fn write_request<S: Store>(
     records: Arc<StoreAccess<S>>,
     key: Key,
     pause: Pause,
     served: Option<u32>,
+    read_at: ServerTime,
 ) -> Result<()> {
-    let snapshot = records.read(&key).await?;
+    let mut snapshot = records.read(&key).await?;
+    // The time that comes with a missing record may lag. With that time, the first request could look outdated.
+    snapshot.now = snapshot.now.max(read_at);
     let mut record = snapshot.record(&key)?;
     if let Some(other) = record.request
         && Some(other.id) != served

@@ -207,14 +207,13 @@ impl<S: Store> Driver<S> {
             }
             let is_created = self.create(key, &mut snapshot).await?;
             if !is_created {
-                let delay = self.arbiter.on_conflict(key, None, contender);
+                let delay = self.arbiter.on_conflict(key, &snapshot, contender);
                 return Ok(Attempted::Retry(Retry { delay, obstacle: Obstacle::Conflict, unconfirmed: None }));
             }
         };
 
         let mut correction = None;
         if let Some(mut record) = change {
-            let served = record.traffic.served;
             if let Some(delay) = self.arbiter.before_write(key, &snapshot, &mut record, contender).await {
                 return Ok(Attempted::Retry(Retry { delay, obstacle: Obstacle::Pause, unconfirmed: Some(result) }));
             }
@@ -222,7 +221,7 @@ impl<S: Store> Driver<S> {
                 if snapshot.window.is_some() {
                     lock(&self.new_names).record_wrong_guess();
                 }
-                let delay = self.arbiter.on_conflict(key, served, contender);
+                let delay = self.arbiter.on_conflict(key, &snapshot, contender);
                 let obstacle =
                     if skips_read { Obstacle::ConflictWithoutRead { nonce: record.nonce } } else { Obstacle::Conflict };
                 return Ok(Attempted::Retry(Retry { delay, obstacle, unconfirmed: Some(result) }));

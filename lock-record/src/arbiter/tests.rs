@@ -49,7 +49,7 @@ async fn delay(arbiter: &Arbiter<LoggingStore>, stored: &Record, contender: Cont
 }
 
 async fn request(arbiter: &Arbiter<LoggingStore>, pause: Pause, served: Option<u32>) {
-    write_request(Arc::clone(&arbiter.records), request_key(&key()), pause, served).await.unwrap();
+    write_request(Arc::clone(&arbiter.records), request_key(&key()), pause, served, NOW).await.unwrap();
 }
 
 /// Returns the stored request, after the background tasks have run.
@@ -157,22 +157,34 @@ async fn a_client_without_time_for_another_attempt_does_not_check_for_a_request(
     }
 }
 
-/// Reports `count` conflicts, of which the last follows the others after `duration`.
-async fn conflict(arbiter: &Arbiter<LoggingStore>, count: u32, duration: Duration) {
+/// Reports `count` conflicts, of which the last follows the others after `duration`. Each read has the time `read_at`.
+async fn conflict(arbiter: &Arbiter<LoggingStore>, count: u32, duration: Duration, read_at: ServerTime) {
+    let snapshot = Snapshot::new(read_at, Some(Stored::new((), Ok(record(None)))));
     for _ in 1..count {
-        arbiter.on_conflict(&key(), None, CONTENDER);
+        arbiter.on_conflict(&key(), &snapshot, CONTENDER);
     }
     sleep(duration).await;
-    arbiter.on_conflict(&key(), None, CONTENDER);
+    arbiter.on_conflict(&key(), &snapshot, CONTENDER);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_client_requests_a_pause_after_enough_conflicts_over_enough_time() {
     for (count, duration, expected) in [(3, 500, Some(ms(30))), (2, 500, None), (3, 499, None)] {
         let arbiter = arbiter();
-        conflict(&arbiter, count, ms(duration)).await;
+        conflict(&arbiter, count, ms(duration), NOW).await;
         assert_eq!(requested(&arbiter).await.map(Pause::duration), expected, "{count} in {duration} ms");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_request_is_recent_although_the_time_of_a_missing_record_lags() {
+    let arbiter = arbiter();
+    // The store reports `NOW` for the request's record.
+    let actual_time = NOW + ms(60_000);
+    conflict(&arbiter, 3, ms(500), actual_time).await;
+    assert!(requested(&arbiter).await.is_some());
+    let snapshot = arbiter.records.read(&request_key(&key())).await.unwrap();
+    assert!(is_recent(&arbiter.records, snapshot.valid_record().unwrap(), actual_time));
 }
 
 #[tokio::test(start_paused = true)]
@@ -180,7 +192,7 @@ async fn a_success_or_a_close_cancels_a_request() {
     let ends: [fn(&Arbiter<LoggingStore>); 2] = [|arbiter| arbiter.on_success(&key()), Arbiter::close];
     for end in ends {
         let arbiter = arbiter();
-        conflict(&arbiter, 3, ms(500)).await;
+        conflict(&arbiter, 3, ms(500), NOW).await;
         end(&arbiter);
         assert_eq!(requested(&arbiter).await, None);
     }
