@@ -18,8 +18,15 @@ impl Services {
         H: IntoIterator<Item = Holder>,
         F: Future<Output = Result<H>>,
     {
-        let (found, record) = try_join(self.on_both(read), self.read_record()).await?;
-        Ok(self.merge(found.map(Vec::from_iter), record))
+        let found = self.on_both(read).await?.map(Vec::from_iter);
+        Ok(self.merge(found, self.read_record_after_holders().await?))
+    }
+
+    /// Reads the record that converts the holders' tokens. If it were read concurrently with the holders, it could be
+    /// from before a switch, and give a later holder a token that is too low.
+    async fn read_record_after_holders(&self) -> Result<Record> {
+        report_progress();
+        self.read_record().await
     }
 
     /// Returns the queued claims of both services. Those of the new service come first, because they are further ahead:
@@ -38,7 +45,8 @@ impl Services {
         let listings = self.on_both(|backend| {
             read_listing(after, move |after| async move { backend.list(prefix, after.as_ref()).await })
         });
-        let (listings, record) = try_join(listings, self.read_record()).await?;
+        let listings = listings.await?;
+        let record = self.read_record_after_holders().await?;
         let mut by_name = BTreeMap::<LockName, Pair<Vec<Holder>>>::new();
         for (side, holders) in listings.with_sides() {
             for holder in holders {

@@ -6,6 +6,7 @@ use lock_core::{Backend, FencingToken, Leader, LockGuard, Op, Release};
 use tokio::time::{sleep, timeout};
 
 use super::services::{COPY_WATERMARKS, MARGIN, RECORD, SECOND, Services, Side, name, token, waiter};
+use super::spy::{Spy, migrate};
 
 /// Performs the switches with these numbers, and returns the last offset. Even numbers switch forward, odd ones back.
 async fn switch(services: &Services, switches: std::ops::Range<u32>) -> u64 {
@@ -48,6 +49,24 @@ async fn a_holder_is_released_by_its_own_token_and_by_the_shown_one_in_every_lat
             assert_released(&services, if uses_own_token { holder.token() } else { shown.unwrap() }).await;
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_a_switch_overtakes_shows_the_token_of_the_next_holder() {
+    let services = Services::new().await;
+    let slow = |side| Spy { locks: services.side(side).clone(), read_delay: SECOND, ..Spy::default() };
+    let (backend, _) = migrate(Side::BOTH.map(slow));
+    let next_holder = async {
+        sleep(SECOND / 2).await;
+        services.switch().await;
+        let client = services.both();
+        (client.lock("a").await.unwrap(), client)
+    };
+    let name = name("a");
+    let (inspected, listed, (holder, _client)) =
+        tokio::join!(backend.inspect(&name), backend.list("", None), next_holder);
+    assert_eq!(inspected.unwrap().unwrap().token, Some(holder.token()));
+    assert_eq!(listed.unwrap().items[0].token, Some(holder.token()));
 }
 
 /// Both services count from 1, so an earlier holder has had the number of each of the current grants.

@@ -8,6 +8,7 @@ use lock_core::{
     Attempt, Backend, Capabilities, Claim, Extension, Finding, Holder, LockClient, LockName, Page, Place, Release,
     Result, TestLocks, Timeouts, TtlPer, async_trait,
 };
+use tokio::time::sleep;
 
 use crate::scripted::locked;
 
@@ -20,6 +21,8 @@ pub(crate) struct Spy {
     pub(crate) has_sessions: bool,
     /// Whether a page of a listing has only one lock.
     pub(crate) has_small_pages: bool,
+    /// How long an `inspect` or a `list` takes to reach the service.
+    pub(crate) read_delay: Duration,
     pub(crate) needs_connection: bool,
     pub(crate) has_independent_watches: bool,
     /// The claim of each acquire, extension and release.
@@ -68,10 +71,12 @@ impl Backend for Spy {
     }
 
     async fn inspect(&self, name: &LockName) -> Result<Option<Holder>> {
+        sleep(self.read_delay).await;
         self.locks.inspect(name).await
     }
 
     async fn list(&self, prefix: &str, after: Option<&LockName>) -> Result<Page<Holder>> {
+        sleep(self.read_delay).await;
         let page = self.locks.list(prefix, after).await?;
         Ok(match page.items.first() {
             Some(first) if self.has_small_pages => Page::and_more(vec![first.clone()], first.name.clone()),
