@@ -4,7 +4,7 @@ mod remote;
 use std::process::ExitCode;
 use std::task::{Context, Waker};
 
-use lock_conformance::{Service, Suite};
+use lock_conformance::{Need, Service, Suite, cases};
 use lock_core::unstable::migration::Migration;
 use lock_core::{Backend, Clock, LockClient, LockName, MemoryBackend};
 
@@ -33,7 +33,9 @@ fn main() -> ExitCode {
     ];
     Suite::run_together(suites.map(|(name, faulty_service, record)| {
         let start = move || Ok::<_, String>(service(faulty_service, record));
-        Suite::starting(name, start).with_paused_time().with_version(Suite::VERSION)
+        // A migration does not support tickets.
+        let skips = cases().filter(|case| case.needs().contains(&Need::Detach)).map(|case| case.name());
+        Suite::starting(name, start).with_paused_time().with_expected_skips(skips).with_version(Suite::VERSION)
     }))
 }
 
