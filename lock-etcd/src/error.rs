@@ -1,6 +1,8 @@
 //! Classifies the errors of etcd and of etcd-client.
+use std::error::Error as _;
+
 use etcd_client::Error as ClientError;
-use lock_core::internal::scrub;
+use lock_core::internal::{scrub, with_causes};
 use lock_core::{Error, ErrorKind, Secret};
 use lock_net::{MAX_RESPONSE_MIB, TooLarge, is_tls_failure};
 use tonic::{Code, Status};
@@ -45,12 +47,13 @@ pub(crate) struct Learner;
 
 /// Converts an error of etcd-client, and adds a remedy if there is one.
 pub(crate) fn classify(error: ClientError) -> Error {
+    let description = message(&error);
     let status = match error {
         ClientError::GRpcStatus(status) => status,
         ClientError::InvalidArgs(_) | ClientError::InvalidUri(_) => {
-            return Error::new(ErrorKind::InvalidConfig, error.to_string()).with_source(error);
+            return Error::new(ErrorKind::InvalidConfig, description).with_source(error);
         }
-        _ => return Error::new(ErrorKind::Unavailable, error.to_string()).with_source(error),
+        _ => return Error::new(ErrorKind::Unavailable, description).with_source(error),
     };
     let message = status.message();
     // tonic reports its own limit as a status, with a text that names no remedy.
@@ -75,7 +78,7 @@ pub(crate) fn classify(error: ClientError) -> Error {
         _ => (ErrorKind::Unavailable, ""),
     };
     let had_no_effect = WITHOUT_EFFECT.iter().any(|text| message.contains(text));
-    let error = Error::new(kind, format!("{message}{remedy}"))
+    let error = Error::new(kind, format!("{description}{remedy}"))
         .with_marker_if::<NoUser>(message.contains(NO_USER))
         .with_marker_if::<Learner>(message.contains(LEARNER))
         .with_source(status);
@@ -91,11 +94,13 @@ pub(crate) fn classify_authentication(error: ClientError, password: &Secret) -> 
     if is_standard { classify(error) } else { scrub(classify(error), password.expose()) }
 }
 
-/// Returns the server's message, without the remedy that `classify` adds.
+/// Returns the server's message, or the causes of a failure in the client, without the remedy that `classify` adds.
 pub(crate) fn message(error: &ClientError) -> String {
-    match status(error) {
-        Some(status) => status.message().to_owned(),
-        None => error.to_string(),
+    match error {
+        // Only a status that tonic has created has a source. Its own message is as vague as "http2 error".
+        ClientError::GRpcStatus(status) => status.source().map_or_else(|| status.message().to_owned(), with_causes),
+        ClientError::TransportError(error) => with_causes(error),
+        _ => error.to_string(),
     }
 }
 
@@ -152,7 +157,31 @@ fn code(status: &Status) -> Code {
 
 #[cfg(test)]
 mod tests {
+    use std::future::ready;
+    use std::io;
+    use std::time::Duration;
+
+    use etcd_client::{Channel, Client};
+    use hyper_util::rt::TokioIo;
+    use tonic::transport::Endpoint;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_ping_without_a_response_is_reported_as_a_timeout() {
+        let (stream, _unresponsive_server) = tokio::io::duplex(1 << 16);
+        let mut stream = Some(TokioIo::new(stream));
+        let connector = tower::service_fn(move |_| ready(stream.take().ok_or(io::Error::other("closed"))));
+        let endpoint = Endpoint::from_static("http://127.0.0.1:2379")
+            .http2_keep_alive_interval(Duration::from_millis(10))
+            .keep_alive_timeout(Duration::from_millis(10));
+        let channel = endpoint.connect_with_connector(connector).await.unwrap();
+        let mut client = Client::from_channel(Channel::Tonic(channel), None).await.unwrap();
+
+        let error = classify(client.status().await.unwrap_err());
+        assert_eq!(error.kind(), ErrorKind::Unavailable);
+        assert!(error.to_string().contains("keep-alive timed out"), "{error}");
+    }
 
     #[test]
     fn a_marker_survives_a_password_that_masks_its_text() {
