@@ -163,6 +163,7 @@ mod tests {
 
     use etcd_client::{Channel, Client};
     use hyper_util::rt::TokioIo;
+    use lock_lab::soon;
     use tonic::transport::Endpoint;
 
     use super::*;
@@ -178,7 +179,7 @@ mod tests {
         let channel = endpoint.connect_with_connector(connector).await.unwrap();
         let mut client = Client::from_channel(Channel::Tonic(channel), None).await.unwrap();
 
-        let error = classify(client.status().await.unwrap_err());
+        let error = classify(soon(client.status()).await.unwrap_err());
         assert_eq!(error.kind(), ErrorKind::Unavailable);
         assert!(error.to_string().contains("keep-alive timed out"), "{error}");
     }
